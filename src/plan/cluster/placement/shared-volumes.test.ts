@@ -319,6 +319,72 @@ test('volumes that a service reads beside its own data stay in use when it is sc
   assert.deepEqual(nodesOf(cluster, 'wiki'), before);
 });
 
+for (const access of ['html', 'html:ro']) {
+  test(`if a service with data is created again without replicas and with ${access}, it does not start beside an empty volume`, () => {
+    const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('db', ['db-data']));
+    drop(cluster, 'db');
+    for (const replicas of [0, 1]) apply(cluster, serviceWith('db', ['db-data', access], { replicas }));
+    assert.deepEqual(nodesOf(cluster, 'db'), []);
+    assert.match(blockedOf(cluster, 'db').join(), /data on different nodes/);
+  });
+}
+
+test('if a reader with old data on another node becomes a writer, it does not start there beside an empty volume', () => {
+  const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('db', ['db-data']));
+  for (const access of ['html:ro', 'html']) apply(cluster, serviceWith('db', [access]));
+  together(cluster, 'app', 'db');
+  assert.match(blockedOf(cluster, 'db').join(), /data on different nodes/);
+});
+
+test('a reader without data that becomes a writer moves to the data of the first writer', () => {
+  const cluster = clusterOf(serviceWith('app', ['first']), serviceWith('cron', ['html:ro']));
+  apply(cluster, serviceWith('app', ['html']));
+  assert.notDeepEqual(nodesOf(cluster, 'cron'), nodesOf(cluster, 'app'));
+  apply(cluster, serviceWith('cron', ['html']));
+  together(cluster, 'app', 'cron');
+});
+
+test('with a volume record of an earlier version, a service returns to the volumes that its last revision has read', () => {
+  const cluster = clusterOf(serviceWith('wiki', ['pages', 'html:ro']), serviceWith('site', ['first']));
+  const before = nodesOf(cluster, 'wiki');
+  for (const [service, source] of Object.entries({ wiki: 'pages', site: 'html' })) {
+    const { read_sources: _read, ...volume } = cluster.tables.volumes.get(service)?.get('0')?.record ?? assert.fail();
+    cluster.put('volume', { ...volume, sources: [source] }, service, '0');
+  }
+  for (const replicas of [0, 1]) apply(cluster, serviceWith('wiki', ['pages', 'html:ro'], { replicas }));
+  assert.deepEqual(nodesOf(cluster, 'wiki'), before);
+});
+
+/** `wiki` has data and reads `html`, whose first writer starts while that node is cordoned. */
+function readerApart(wiki: Service): { cluster: ModelCluster; home: string } {
+  const cluster = clusterOf(serviceWith('wiki', ['pages']));
+  apply(cluster, wiki);
+  const home = together(cluster, 'wiki');
+  setNode(cluster, home, { intent: 'cordoned' });
+  apply(cluster, serviceWith('site', ['html']));
+  assert.notEqual(together(cluster, 'site'), home);
+  setNode(cluster, home, { intent: 'active' });
+  return { cluster, home };
+}
+
+for (const own of ['pages', 'pages:ro']) {
+  test(`if the first writer of a volume starts elsewhere, a reader with ${own} returns to its own files`, () => {
+    const wiki = serviceWith('wiki', [own, 'html:ro']);
+    const { cluster, home } = readerApart(wiki);
+    for (const replicas of [1, 0, 1]) apply(cluster, { ...updated(wiki), replicas });
+    assert.deepEqual([nodesOf(cluster, 'wiki'), blockedOf(cluster, 'wiki')], [[home], []]);
+  });
+}
+
+for (const isDeleted of [false, true]) {
+  test(`if the first writer of a volume starts elsewhere, a ${isDeleted ? 'deleted' : 'running'} reader does not become a second writer`, () => {
+    const { cluster } = readerApart(serviceWith('wiki', ['pages', 'html:ro']));
+    if (isDeleted) drop(cluster, 'wiki');
+    apply(cluster, serviceWith('wiki', ['pages', 'html']));
+    assert.match(blockedOf(cluster, 'wiki').join(), /data on different nodes/);
+  });
+}
+
 test('instances that only read stay with their volumes in an update, although the writer has fewer replicas now, or was a job', () => {
   const web = serviceWith('web', ['html:ro'], { replicas: 3 });
   const cluster = clusterOf(serviceWith('app', ['html'], { replicas: 3 }), web);
@@ -369,14 +435,21 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
       const cluster = clusterOf();
       /** Nodes on which each volume was written. */
       const written = new Map<string, Set<string>>();
+      /** Service, volume and node of reads before the first write. The service may return there: an operator may have provided the files. */
+      const readFirst = new Set<string>();
       const seen = new Set<string>();
       const check = (): void => {
-        for (const { instance_id: id, node_id: node, run } of names.flatMap((name) => cluster.assignments(name))) {
+        for (const { instance_id: id, node_id: node, run, service } of names.flatMap((name) => cluster.assignments(name))) {
           if (seen.has(id)) continue;
           seen.add(id);
           for (const { read_only: isRead, source } of run?.volumes ?? []) {
             const nodes = written.get(source);
-            assert.ok(!nodes || nodes.has(node), `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`);
+            const mount = `${service} ${source} ${node}`;
+            if (isRead && !nodes) readFirst.add(mount);
+            assert.ok(
+              !nodes || nodes.has(node) || (isRead && readFirst.has(mount)),
+              `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`,
+            );
             if (!isRead) written.set(source, new Set([...(nodes ?? []), node]));
           }
         }

@@ -83,7 +83,7 @@ export class SharedVolumes {
 
   /** Where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */
   homeOf(subject: Subject, previous?: Previous): SharedHome | undefined {
-    const kept = new Set(shareableVolumes(previous?.run).map((source) => this.#of(source)));
+    const kept = this.#keptBy(subject, previous);
     const shared = this.#sharedBy(subject);
     const unreadable = this.#unreadable(subject, kept);
     if (unreadable !== undefined) return { unreadable };
@@ -123,6 +123,18 @@ export class SharedVolumes {
       this.#volumes.set(name, volume);
     }
     return volume;
+  }
+
+  /** The volumes that an instance may use where the previous one has. A reader that becomes a writer would split data that is elsewhere. */
+  #keptBy(subject: Subject, previous: Previous | undefined): Set<SharedVolume> {
+    const writes = (run: Subject['run'], volume: SharedVolume): boolean =>
+      dataVolumes(run).some(({ source }) => this.#of(source) === volume);
+    const splits = (volume: SharedVolume): boolean => {
+      const places = writes(subject.run, volume) && !writes(previous?.run, volume) ? volume.dataFor(subject) : [];
+      return places.length > 0 && places.every(({ node }) => node !== previous?.node);
+    };
+    const used = shareableVolumes(previous?.run).map((source) => this.#of(source));
+    return new Set(used.filter((volume) => !splits(volume)));
   }
 
   #sharedBy({ run, service }: Subject): SharedVolume[] {

@@ -105,6 +105,13 @@ export class Placer {
     return { ok: true, use: best.use };
   }
 
+  /** Stops counting the instance of a slot that ends without a successor. */
+  dropSlot(slot: number): void {
+    this.#count(this.#stayingByNode.get(this.#slots?.get(slot) ?? ''), -1);
+    this.#slots?.delete(slot);
+    this.#reorder();
+  }
+
   /** Discards the sorted candidates, as one node has become better or worse. */
   #reorder(): void {
     if (this.#order?.isEmpty === false) this.#order = undefined;

@@ -71,6 +71,15 @@ test('on small and large nodes a rollout leaves no node with two replicas more t
   );
 });
 
+test('if a rollout also lowers the number of replicas, the surplus ones do not count for the spread', () => {
+  const cluster = clusterOf([16_000, 16_000]);
+  for (const change of [{ replicas: 5 }, { restart: 2, replicas: 4, update: { max_surge: 4, max_unavailable: 1 } }]) {
+    cluster.put('service', serviceOf('web', { restart: 1, ...change, resources: { cpu_millicores: 100 } }));
+    cluster.settle();
+  }
+  assert.deepEqual(countsOf(cluster), [2, 2]);
+});
+
 test('a node that returns gets its share with the next rollout, and no instance moves before', () => {
   const cluster = clusterOf([4000, 4000, 4000]);
   cluster.put('service', serviceOf('web', { replicas: 3 }));

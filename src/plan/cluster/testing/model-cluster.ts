@@ -184,9 +184,10 @@ export class ModelCluster {
       if (record) {
         const kind = parseKey(clusterId, key)?.kind;
         assert.ok(kind, key);
-        const checked = validateRecord(kind, JSON.parse(encodeRecord(record)), { unknownFields: 'keep' });
-        assert.ok(checked.ok, `${action.kind} writes a broken record: ${JSON.stringify(checked)} ${encodeRecord(record)}`);
-        this.#write(key, encodeRecord(record));
+        const text = encodeRecord(record);
+        const checked = validateRecord(kind, JSON.parse(text), { unknownFields: 'keep' });
+        if (!checked.ok) assert.fail(`${action.kind} writes a broken record: ${JSON.stringify(checked)} ${text}`);
+        this.#write(key, text);
       } else this.#remove(key);
     }
     return true;

@@ -27,6 +27,7 @@ const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
 };
 
 export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
+  for (const { number, state } of slots) if (state === 'surplus') pass.managed.placer().dropSlot(number);
   for (const slot of inOrder(pass, slots)) actions[slot.state](pass, slot);
 }
 

@@ -471,6 +471,27 @@ describe('tries', () => {
     assert.equal(await get(), 'credit-0');
   });
 
+  it('the first call to a service waits for its starting instance', async () => {
+    const app = await startApp('credit-0');
+    await mesh.service('creditservice', { traffic: { queue_ms: 20_000 } });
+    await mesh.instance('creditservice', 'credit-0', app.port, { state: 'starting' });
+    await mesh.start();
+    const becomeReady = async (): Promise<void> => {
+      // When this later call has its answer, the first one has found no ready instance.
+      assert.match(await failure('missing'), /^mesh_unknown_service/);
+      await mesh.instance('creditservice', 'credit-0', app.port);
+    };
+    const [answer] = await Promise.all([get(), becomeReady()]);
+    assert.equal(answer, 'credit-0');
+  });
+
+  it('if an instance is still starting after queue_ms, the call fails', async () => {
+    await mesh.service('creditservice', { traffic: { queue_ms: 50 } });
+    await mesh.instance('creditservice', 'credit-0', await freePort(), { state: 'starting' });
+    await mesh.start();
+    assert.match(await failure('creditservice'), /^mesh_no_endpoint/);
+  });
+
   it('of many unreachable endpoints, only a few are tried', async () => {
     await mesh.service('creditservice', { traffic: { queue_ms: 0 } });
     for (let at = 0; at < 6; at++) await mesh.instance('creditservice', `credit-${at}`, await freePort());

@@ -44,7 +44,9 @@ export interface Target {
   traffic: Service['traffic'];
   /** Ready instances; if there are none, those on lost nodes and those that answer too slowly. */
   endpoints: Endpoint[];
-  /** The same for each extra port. */
+  /** An instance is starting, and may be ready at any moment. */
+  isStarting: boolean;
+  /** The service at each extra port. */
   extra: ReadonlyMap<number, Target>;
 }
 
@@ -417,6 +419,7 @@ function describeTarget(records: Records, serviceKey: string): Target {
     stack: found?.stack,
     traffic: found?.traffic,
     endpoints: endpointsOf(wanted),
+    isStarting: wanted.some(({ state }) => state === 'starting'),
   };
   const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
     port,

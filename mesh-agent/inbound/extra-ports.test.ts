@@ -1,8 +1,10 @@
 // Calls to the extra ports of a service, through real sockets and mTLS.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { createServer as createHttpServer, request } from 'node:http';
 import { connect, createServer as createTcpServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { InstancePort } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
@@ -111,6 +113,17 @@ test('a virtual address leads to the port that it belongs to, and so does a fixe
   assert.equal(await get('http://back:8080/', addresses.back), 'main front back:8080');
   assert.equal(await talk(addresses.sql, names), 'sql');
   assert.equal(await talk('127.0.0.1', fixed), 'sql');
+});
+
+test('an HTTP port waits longer than a tcp port for the first bytes, which the network may have lost', async (t) => {
+  const socket = connect(main.mesh, '127.0.0.1');
+  t.after(() => socket.destroy());
+  await once(socket, 'connect');
+  const tcpPort = main.extra.find(({ protocol }) => protocol === 'tcp')?.mesh ?? 0;
+  assert.match(await talk('127.0.0.1', tcpPort), /ECONNRESET/);
+  const tls = connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
+  await once(tls, 'secureConnect');
+  await waitFor('the refusal of a caller without a certificate', () => tls.destroyed);
 });
 
 test('while a rollout adds a port, calls to it reach the main one of earlier instances, as before', async () => {

@@ -321,7 +321,8 @@ export class Inbound {
     };
     this.#track(connection);
     this.#makeRoom(connection);
-    const protocol = await detect(tcp, limits.detectMs);
+    // Only a `tcp` app may speak first. Other callers get more time: TCP may take 3 s to repeat a lost first packet.
+    const protocol = await detect(tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
     if (protocol === 'closed') tcp.destroy();
     else if (protocol === 'tls') await this.#handshake(connection);
     else await this.#plain(connection, protocol);
@@ -436,7 +437,7 @@ export class Inbound {
     const judged = this.#judge(connection);
     if (!judged.ok) return this.#refuse(connection, judged.reason, judged.message);
     if (protocol === 'silent' && this.#instance.protocol !== 'tcp') {
-      return this.#refuse(connection, 'silent', `no data within ${this.#options.limits.detectMs} ms`);
+      return this.#refuse(connection, 'silent', `no data within ${this.#options.limits.handshakeMs} ms`);
     }
     await this.#serve(connection, protocol);
   }

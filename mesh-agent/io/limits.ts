@@ -1,8 +1,9 @@
 // All time and size limits of the data path.
 
 export interface Limits {
-  /** From accepting a connection until its protocol is known. */
+  /** From accepting a connection until its protocol is known, if the server may speak first. */
   detectMs: number;
+  /** A TLS handshake; also the wait for the first bytes of a caller that must speak first. */
   handshakeMs: number;
   connectMs: number;
   /** Connections to the app. The address of an ended container refuses nothing, it is silent; a busy app answers the second attempt. */

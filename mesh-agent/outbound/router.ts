@@ -329,7 +329,9 @@ export class Calls {
     if (table && table.routes.length > 0)
       return { failure: new CallFailure('overloaded', `every instance of ${target} is at its limit of open calls`), mayChange: true };
     const isRecent = this.#options.clock.monotonic() - (this.#seenAt.get(target) ?? this.#seenBefore) < recentMs;
-    return { failure: new CallFailure('no_endpoint', `no instance of ${target} is ready`), mayChange: isRecent };
+    // The caller can learn of a ready instance before this watch does, as after `apply --wait`.
+    const mayChange = isRecent || table?.target.isStarting === true;
+    return { failure: new CallFailure('no_endpoint', `no instance of ${target} is ready`), mayChange };
   }
 
   /** Prepares an attempt at another endpoint. Throws the failure if none is left and waiting would not help. */

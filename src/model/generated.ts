@@ -2426,7 +2426,7 @@ export interface Service {
      */
     max_requests?: number;
     /**
-     * Milliseconds that a call may wait for a free or returning instance.
+     * Milliseconds that a call may wait for a free, starting or returning instance.
      */
     queue_ms?: number;
     /**
@@ -2586,6 +2586,12 @@ export interface Volume {
    * @maxItems 32
    */
   sources: string[];
+  /**
+   * Names or paths of the volumes that the last instance with volumes only read there. The next instance may read them again, even if other services have data of the same name on another node.
+   *
+   * @maxItems 32
+   */
+  read_sources?: string[];
   /**
    * RFC 3339 date and time with zone.
    */

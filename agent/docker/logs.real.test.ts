@@ -56,6 +56,8 @@ test('a follower gets each line once, also if the container starts again, until 
   const found: LogItem[] = [];
   const following = collect('web-0', { follow: true }, found);
   await waitFor('the end', () => textOf(found).includes('end'));
+  // The engine returns the last line before it has noticed the exit.
+  await one.wait();
   await one.start();
   await waitFor('the second end', () => textOf(found).filter((text) => text === 'end').length === 2);
   await one.remove({ force: true });
@@ -66,6 +68,31 @@ test('a follower gets each line once, also if the container starts again, until 
     [...run, ...run],
   );
   assert.equal(await logs.read('web-0', { follow: false }, signal), undefined);
+});
+
+test('a follower with a tail of 0 gets only new lines', async () => {
+  const one = await container('tail-0', 'if [ -e /ran ]; then echo new; else echo old; echo >/ran; fi');
+  await one.wait();
+  const found: LogItem[] = [];
+  const following = collect('tail-0', { follow: true, tail: 0 }, found);
+  await waitFor('the end of the old output', () => found.some((item) => 'live' in item));
+  await one.start();
+  await waitFor('the new line', () => textOf(found).includes('new'));
+  await one.remove({ force: true });
+  assert.deepEqual(textOf(await following), ['new']);
+});
+
+test('if an app writes to stdout and stderr at the same time, a reader gets all lines, also when it continues', async () => {
+  const one = await container('both-0', '/busybox seq 1 20000 >&2 & /busybox seq 20001 40000; wait');
+  await one.wait();
+  const all = (await collect('both-0', {})).filter((item) => 'at' in item);
+  const lines = textOf(all);
+  assert.deepEqual([lines.length, new Set(lines).size], [40_000, 40_000]);
+  // Continues just before a line that the engine stored late, if this run has one.
+  const late = all.findIndex(({ time }, index) => time < (all[index - 1]?.time ?? ''));
+  const next = Math.max(1, late);
+  assert.deepEqual(textOf(await collect('both-0', { after: all[next - 1]?.at ?? '' })), lines.slice(next));
+  await one.remove({ force: true });
 });
 
 test('a reader continues after a line, gets the last lines, and the beginning of an endless one', async () => {

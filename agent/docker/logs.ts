@@ -6,7 +6,7 @@ import type Docker from 'dockerode';
 import type { Clock } from '#runtime/ports.ts';
 import { containerName } from '#model/unit-names.ts';
 import type { LogItem, LogQuery } from '#pki/api/agent-protocol.ts';
-import { DockerFrames, positionOf } from '#plan/logs/docker-frames.ts';
+import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
 import { dockerClient } from './client.ts';
 import { labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
@@ -21,6 +21,8 @@ export interface DockerLogsOptions {
 
 /** Pause before the engine is asked again whether the container exists, and has new output. */
 const againMs = 500;
+/** The position of the last line can depend on the lines before it. */
+const lastLines = 100;
 
 type Dial = (options: object, done: (error: unknown, stream: Readable) => void) => void;
 
@@ -40,14 +42,18 @@ export class DockerLogs {
   }
 
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
-    const { after, follow, sinceMs, tail } = query;
-    let at = after;
-    const since = sinceMs === undefined ? undefined : positionOf(sinceMs);
+    const { follow, sinceMs, tail } = query;
+    const start = sinceMs === undefined ? undefined : positionOf(sinceMs);
+    let at = tail === 0 ? await this.#lastPosition(container, start, signal) : query.after;
+    let atBefore: string | undefined;
     for (let turn = 0; !signal.aborted; turn++) {
       const isFirst = turn === 0;
-      const options = { since: at ?? since, follow: !isFirst, ...(isFirst && tail !== undefined && { tail }) };
+      // Only once for each position: an exited container is asked twice a second.
+      const since = at === undefined ? start : at === atBefore ? at : sinceFor(at);
+      const options = { since, follow: !isFirst, ...(isFirst && tail !== undefined && { tail }) };
+      atBefore = at;
       for await (const lines of this.#lines(container, options, signal)) {
-        // The engine returns the last known line again.
+        // The engine returns the last known lines again.
         const fresh = lines.filter((line) => at === undefined || line.at > at);
         at = fresh.at(-1)?.at ?? at;
         if (fresh.length > 0) yield fresh;
@@ -56,6 +62,12 @@ export class DockerLogs {
       if (isFirst) yield [{ live: true }];
       else await this.#options.clock.sleep(againMs, signal).catch(() => undefined);
     }
+  }
+
+  async #lastPosition(container: Docker.Container, since: string | undefined, signal: AbortSignal): Promise<string | undefined> {
+    let at: string | undefined;
+    for await (const lines of this.#lines(container, { since, follow: false, tail: lastLines }, signal)) at = lines.at(-1)?.at ?? at;
+    return at;
   }
 
   async *#lines(

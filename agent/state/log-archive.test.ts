@@ -55,3 +55,12 @@ test('output that can not be read is lost without an error; old and incomplete f
   assert.deepEqual(await archive.list('web'), []);
   assert.deepEqual(readdirSync(dir), []);
 });
+
+test('a reader with a position between two lines of a container continues with the later line', async () => {
+  async function* output(): AsyncGenerator<LogItem[]> {
+    yield [1, 2, 3].map((second) => ({ time: timestamp(second * 1000), text: `line ${second}`, at: `${second}.000000000` }));
+  }
+  await archive.keep('web', 'web-0', () => Promise.resolve(output()));
+  assert.deepEqual(await read({ after: '2.500000000' }), ['line 3']);
+  assert.equal((await read({ after: '7-1' })).length, 3, 'the position of a process is not comparable');
+});

@@ -13,7 +13,8 @@ import type { Clock, Log } from '#runtime/ports.ts';
 import { makeDirectory } from '#runtime/system/files.ts';
 import { Slices } from '#runtime/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import type { GoneInstance, LogItem, LogLine, LogQuery } from '#pki/api/agent-protocol.ts';
+import type { GoneInstance, LogItem, LogQuery } from '#pki/api/agent-protocol.ts';
+import { isBefore } from '#plan/logs/docker-frames.ts';
 import { type ArchivedFile, filesToDelete } from '#plan/logs/archive.ts';
 
 export interface LogArchiveOptions {
@@ -116,13 +117,17 @@ export class LogArchive {
     const isWanted = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
     let first = 0;
     if (after !== undefined || tail !== undefined) {
-      let [count, known] = [0, 0];
+      let [count, earlier] = [0, 0];
+      let known: number | undefined;
       for await (const items of this.#read(files, signal))
         for (const item of items) {
           if (isWanted(item)) count++;
-          if ((item as Partial<LogLine>).at === after && after !== undefined) known = count;
+          if (after === undefined || !('at' in item)) continue;
+          if (item.at === after) known = count;
+          else if (isBefore(item.at, after)) earlier = count;
         }
-      first = Math.max(known, tail === undefined ? 0 : count - tail);
+      // A container's line can have another position if the reader began in the middle of the output.
+      first = Math.max(known ?? earlier, tail === undefined ? 0 : count - tail);
     }
     for await (const items of this.#read(files, signal)) {
       const wanted = items.filter(isWanted);

@@ -23,6 +23,7 @@ test('parseTimestamp accepts zones and fractions, and refuses times that do not 
   assert.equal(parseTimestamp('2026-12-01T10:00:00+02:00'), Date.UTC(2026, 11, 1, 8));
   assert.equal(parseTimestamp('2026-12-01T08:00:00.5-00:30'), Date.UTC(2026, 11, 1, 8, 30, 0, 500));
   assert.equal(parseTimestamp('2026-12-01T08:00:00.123456789Z'), Date.UTC(2026, 11, 1, 8, 0, 0, 123));
+  assert.equal(parseTimestamp('2026-12-01T08:00:00.999999999Z'), Date.UTC(2026, 11, 1, 8, 0, 0, 999));
   assert.equal(parseTimestamp('2028-02-29T00:00:00Z'), Date.UTC(2028, 1, 29));
   for (const text of [
     '',

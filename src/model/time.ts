@@ -25,7 +25,7 @@ export function parseTimestamp(text: string): number | undefined {
   const offsetMinute = Number(found[10] ?? 0);
   if (month < 1 || month > 12 || day < 1 || day > daysIn(year, month)) return undefined;
   if (hour > 23 || minute > 59 || second > 60 || offsetHour > 23 || offsetMinute > 59) return undefined;
-  const fraction = Math.floor(Number(`0.${found[7] ?? '0'}`) * 1000 + 1e-6);
+  const fraction = Number((found[7] ?? '').slice(0, 3).padEnd(3, '0'));
   const offset = (found[8] === '-' ? -1 : 1) * (offsetHour * 60 + offsetMinute);
   return daysFrom(year, month, day) * dayMs + (hour * 60 + minute - offset) * 60_000 + second * 1000 + fraction;
 }

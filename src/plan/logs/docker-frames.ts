@@ -7,7 +7,7 @@ export interface DockerLine {
   time: string;
   text: string;
   cut?: true;
-  /** Seconds and nanoseconds since 1970, as Docker's `since`. Unique, and never less than that of the line before. */
+  /** Seconds and nanoseconds since 1970, as Docker's `since`. Greater than that of the line before. */
   at: string;
 }
 
@@ -46,6 +46,7 @@ export class FrameSplitter {
 export class DockerFrames {
   readonly #frames = new FrameSplitter();
   readonly #streams = new Map<number, LineSplitter>();
+  #at = '';
 
   /** The lines that are complete with these bytes. Throws as FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
@@ -61,9 +62,30 @@ export class DockerFrames {
       time: timestamp(parseTimestamp(time) ?? 0),
       text,
       ...(cut && { cut }),
-      at: positionOf(parseTimestamp(time) ?? 0, /\.(\d+)/.exec(time)?.[1]),
+      at: this.#advance(positionOf(parseTimestamp(time) ?? 0, /\.(\d+)/.exec(time)?.[1])),
     }));
   }
+
+  /** Docker reads the time for stdout and stderr in separate threads, so it can store a line after one with a later time. */
+  #advance(at: string): string {
+    this.#at = at > this.#at ? at : nanosecondAfter(this.#at);
+    return this.#at;
+  }
+}
+
+function nanosecondAfter(at: string): string {
+  const digits = String(BigInt(at.replace('.', '')) + 1n).padStart(10, '0');
+  return `${digits.slice(0, -9)}.${digits.slice(-9)}`;
+}
+
+/** Whether both are positions of a container's lines, and the first is the earlier one. */
+export function isBefore(at: string, other: string): boolean {
+  return at < other && [at, other].every((one) => /^\d+\.\d{9}$/.test(one));
+}
+
+/** Docker's `since` for the lines after a position: a second earlier, as Docker would leave out later lines with an earlier time. */
+export function sinceFor(at: string): string {
+  return at.replace(/^\d+/, (seconds) => String(Math.max(0, Number(seconds) - 1)));
 }
 
 /** `fraction`: of the second; by default, that of the milliseconds. */

@@ -20,6 +20,7 @@ import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { probeTargetOf } from '#plan/node/health/probing.ts';
 import { createDockerEngine } from './engine.ts';
+import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
 import { engineConformance } from '#agent/testing/engine.conformance.ts';
@@ -424,6 +425,18 @@ describe('docker', () => {
     await first.removeNetwork(made[0]?.name ?? '');
     assert.ok(await first.ensureNetwork('two'));
     for (const engine of [first, second]) for (const network of await engine.networks()) await engine.removeNetwork(network.name);
+  });
+
+  it('lists the bridge of a network that was created while the request for the list waited', async (t) => {
+    const engine = engineOf('node-3');
+    const slow = new Docker({ socketPath: handle.agentSocketPath });
+    t.mock.method(slow, 'listNetworks', async (asked: Docker.NetworkListOptions) => {
+      await engine.ensureNetwork('late');
+      return docker.listNetworks(asked);
+    });
+    const [network] = await new DockerNetworks(slow, { clusterId, nodeId: 'node-3', networkPool: pool, networkPrefix: 28 }).list();
+    await engine.removeNetwork(network?.name ?? '');
+    assert.match(network?.bridge ?? '', /^br-/);
   });
 
   it('places no network among addresses that belong to this machine as a whole, as those of services do', async (t) => {

@@ -262,7 +262,6 @@ class DockerEngine implements Engine {
     }
   }
 
-  /** Whether the container may get capabilities for root. Asks the engine only if that matters. */
   /** Asked only once. The engine may run on another machine. */
   async #asked(): Promise<EngineMachine> {
     try {

@@ -75,8 +75,11 @@ describe('health checks in containers', () => {
     const events: (string | undefined)[] = [];
     const subscription = engine.subscribe((instance) => events.push(instance));
     try {
-      const id = await start(benchImage, { command: readsFile, ...times });
+      // No check ends before the test has seen the start, however busy the machine is.
+      const command = ['/busybox', 'sh', '-c', `until [ -e /state/seen ]; do /busybox sleep 0.1; done; ${readsFile.join(' ')}`];
+      const id = await start(benchImage, { command, ...times, timeoutMs: 60_000 });
       assert.deepEqual(await health(), { state: 'starting', failures: 0 });
+      await writeFile(join(dir, 'seen'), '');
       await reaches('unhealthy');
       const missing = await health();
       assert.equal(missing?.failure?.exitCode, 1);
@@ -94,6 +97,7 @@ describe('health checks in containers', () => {
       assert.equal((await health())?.state, 'unhealthy');
       await engine.stop(id, 'SIGKILL', 0);
       assert.equal(await health(), undefined);
+      await rm(join(dir, 'seen'));
       await engine.start(id);
       assert.deepEqual(await health(), { state: 'starting', failures: 0 }, 'results of the previous start do not count');
     } finally {
@@ -114,8 +118,8 @@ describe('health checks in containers', () => {
 
   it('the check of an image counts, with its own retries, and does not wait for the interval of half a minute', async () => {
     await writeFile(join(dir, 'ok'), '');
-    const since = Date.now();
     const id = await start(checkedImage, times);
+    const since = Date.now();
     await reaches('healthy');
     assert.ok(Date.now() - since < 10_000);
     const { Config } = await docker.getContainer(id).inspect();

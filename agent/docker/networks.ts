@@ -7,6 +7,7 @@ import { networkInterfaces } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import type { UnitNetwork } from '#runtime/ports.ts';
+import { diskFiles } from '#runtime/system/files.ts';
 import { engineError, statusOf, wordsOf } from './errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/shared/subnet.ts';
@@ -60,7 +61,7 @@ type Listed = Docker.NetworkInspectInfo;
 
 /** Names of this machine's interfaces, also of those that are down. */
 async function interfaceNames(): Promise<ReadonlySet<string>> {
-  const text = await readFile('/proc/net/dev', 'utf8').catch(() => '');
+  const text = (await diskFiles.read('/proc/net/dev')) ?? '';
   return new Set(text.split('\n').flatMap((line) => /^\s*(\S+):/.exec(line)?.[1] ?? []));
 }
 
@@ -118,7 +119,9 @@ export class DockerNetworks {
   }
 
   async list(): Promise<UnitNetwork[]> {
-    const [networks, here] = await Promise.all([this.#ours(), interfaceNames()]);
+    const networks = await this.#ours();
+    // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no DNS server.
+    const here = await interfaceNames();
     for (const id of this.#leaving) if (!networks.some((network) => network.Id === id)) this.#leaving.delete(id);
     const staying = networks.filter(({ Id: id }) => !this.#leaving.has(id));
     return staying.map((network) => this.#described(network, here)).filter((network) => network !== undefined);

@@ -71,6 +71,11 @@ test('without settings, the machine and the files of the agent are protected, al
   assert.deepEqual(await admit('docker', mounting('volume')), mounting('volume'));
 });
 
+test('no process is created for an unknown user, who may later exist with any rights', async () => {
+  const { admit } = await openPolicy(configured(''));
+  await assert.rejects(admit('process', unitSpec({ user: 'not-yet' })), /user not-yet is unknown on this node/);
+});
+
 test('a container gets the path behind a link, so that the link can change later', async () => {
   const { admit } = await openPolicy(configured(''));
   mkdirSync(join(directory, 'first'), { recursive: true });

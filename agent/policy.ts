@@ -109,11 +109,11 @@ async function resolved(path: string): Promise<string> {
  * Uid and gid. A group that may use the container engine counts as root, because it can become root; so do the `reserved` users, who read
  * the keys of all services.
  */
-async function effectiveUser(user: string, reserved: readonly string[]): Promise<string | undefined> {
-  // The start reports an unknown user.
-  const found = await resolveUser(user).catch(() => undefined);
+async function effectiveUser(user: string, reserved: readonly string[]): Promise<string> {
+  // An unknown user must fail here: it may exist at a later start, which does not check the policy.
+  const found = await resolveUser(user);
   const sockets = await Promise.all(engineSockets.map((path) => stat(path).catch(() => undefined)));
   const others = await Promise.all(reserved.map((one) => resolveUser(one).catch(() => undefined)));
-  const isRoot = [...sockets, ...others].some((one) => one?.gid === found?.gid) || others.some((one) => one?.uid === found?.uid);
-  return found && (isRoot ? `${found.uid}:0` : `${found.uid}:${found.gid}`);
+  const isRoot = [...sockets, ...others].some((one) => one?.gid === found.gid) || others.some((one) => one?.uid === found.uid);
+  return isRoot ? `${found.uid}:0` : `${found.uid}:${found.gid}`;
 }

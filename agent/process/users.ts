@@ -1,7 +1,8 @@
 // Finds the users of processes, and gives them access.
-import { chmod, readFile, stat } from 'node:fs/promises';
+import { chmod, stat } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import { runTool } from '#runtime/system/exec.ts';
+import { diskFiles } from '#runtime/system/files.ts';
 
 export interface UserIds {
   uid: number;
@@ -51,6 +52,6 @@ export async function letOthersEnter(directory: string): Promise<void> {
 }
 
 async function entries(path: string): Promise<string[][]> {
-  const text = await readFile(path, 'utf8').catch(() => '');
+  const text = (await diskFiles.read(path)) ?? '';
   return text.split('\n').map((line) => line.split(':'));
 }

@@ -384,6 +384,8 @@ test('open connections survive a replacement of the rules', async () => {
 });
 
 test('a change by another program is noticed', async () => {
+  // Also waits until the agent has read the result of its last write.
+  assert.equal((await view()).table, 'current');
   await inNet(machine.netns, 'nft', 'flush', 'chain', 'inet', table, 'forward');
   assert.equal((await view()).table, 'changed');
   await write();

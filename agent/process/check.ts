@@ -1,10 +1,12 @@
 // Runs the health check of an app that is a process.
-// Guarantees: after its timeout, all processes of the check are killed. Only the first 4 KiB of its output are kept, as by Docker.
+// Guarantees: its process group ends with the check, and after its timeout, all its processes are killed. Only the first 4 KiB of its
+// output are kept, as by Docker.
 import type { ChildProcessByStdio } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import type { Launch } from '#runtime/ports.ts';
+import { tryKill } from '#runtime/system/exec.ts';
 import { processesWith } from '#runtime/system/procfs.ts';
 import { deadline } from '#runtime/time/deadline.ts';
 import { spawnIn } from './cgroups.ts';
@@ -28,7 +30,7 @@ export function runCheck(
     const take = (chunk: string): void => void (output += chunk.slice(0, mostOutput - output.length));
     const giveUp = deadline(timeoutMs, () => {
       child.kill('SIGKILL');
-      for (const { pid } of processesWith(checkVariable, mark)) endNow(pid);
+      for (const { pid } of processesWith(checkVariable, mark)) tryKill(pid);
       for (const stream of [child.stdout, child.stderr]) stream.destroy();
       resolve({ output: `no result within ${timeoutMs} ms\n${output}`, timeoutMs });
     });
@@ -36,6 +38,7 @@ export function runCheck(
       giveUp();
       resolve({ output: error.message });
     });
+    child.once('exit', () => child.pid !== undefined && tryKill(-child.pid));
     child.once('close', (code, signal) => {
       giveUp();
       if (code === 0) resolve(undefined);
@@ -44,12 +47,4 @@ export function runCheck(
     // Without a free file descriptor there are no streams. The listeners above must exist by then.
     for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', take);
   });
-}
-
-function endNow(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL');
-  } catch {
-    // It has just ended.
-  }
 }

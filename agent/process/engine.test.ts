@@ -265,6 +265,17 @@ describe('processes', () => {
     await next.remove('reused');
   });
 
+  for (const cause of ['a crash', 'a stop'])
+    it(`after ${cause}, ends a child that has replaced its environment, and ignores the stop signal`, async () => {
+      const one = starter();
+      const { pid } = await one.start(shell('bare', `env -i BARE=${dataDir} /bin/sh -c 'trap "" TERM; /bin/sleep 603; :' & wait`));
+      await waitFor('the children', () => processesWith('BARE', dataDir).length === 2);
+      if (cause === 'a crash') process.kill(pid, 'SIGKILL');
+      else await one.stop('bare', 'SIGTERM', 60);
+      await waitFor('the children to end', () => processesWith('BARE', dataDir).length === 0);
+      await one.remove('bare');
+    });
+
   it('stops all descendants, also those outside the process group', async () => {
     const one = starter();
     await one.start(shell('family', 'setsid sleep 601 & sleep 602 & trap "" TERM; while :; do sleep 1; done'));
@@ -374,7 +385,8 @@ describe('processes', () => {
       assert.equal((await check('head -c 1000000 /dev/zero | tr "\\0" a; exit 1'))?.output.length, 4096);
       const hasOwnSession = 'read -r pid _ _ _ _ session _ </proc/$$/stat; test "$pid" = "$session"';
       assert.equal(await check(hasOwnSession), undefined, 'else it could use a terminal of the agent');
-      const slow = await check('echo wait; sleep 611 & sleep 612', 500);
+      assert.equal(await check('PHOTONCLOUD_CHECK=other sleep 610 &'), undefined);
+      const slow = await check('echo wait; setsid sleep 611 & PHOTONCLOUD_CHECK=other sleep 612 & wait', 500);
       assert.deepEqual(slow, { output: 'no result within 500 ms\nwait\n', timeoutMs: 500 });
       await waitFor('its processes to end', () => processesNaming('PHOTONCLOUD_CHECK').length === 0);
       await assert.rejects(one.check?.('checked-1', ['no-such-program'], 1000) ?? Promise.resolve(), /no-such-program/);

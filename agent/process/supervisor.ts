@@ -35,6 +35,7 @@ import { runCheck } from './check.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
 import { asUser } from './users.ts';
+import { tryKill } from '#runtime/system/exec.ts';
 import type { StateFiles } from '#runtime/system/state-files.ts';
 import {
   bootId,
@@ -163,11 +164,15 @@ class Starter implements LocalStarter {
 
   async attach(spec: ProcessSpec): Promise<AttachedProcess> {
     const prepared = await this.#prepared(spec, {});
+    const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
+    let group = child.pid;
     const end = async (): Promise<void> => {
+      // Only once, at the exit or before it: later, the id may belong to another process group.
+      if (group !== undefined) tryKill(-group);
+      group = undefined;
       await this.#endFamily(prepared.intent);
       this.#cgroups.remove(this.#group(spec.name));
     };
-    const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
     const exited = new Promise<number>((resolve) => child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))));
     try {
       await born(child, prepared.command);
@@ -287,6 +292,8 @@ class Starter implements LocalStarter {
         kill(-state.pid, signal);
         const until = this.#clock.monotonic() + timeoutS * 1000;
         while (this.#running(state) && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
+        // A process of a previous agent has no exit event, and its children may have dropped the token.
+        tryKill(-state.pid);
       }
       await this.#endFamily(state);
     });
@@ -538,7 +545,9 @@ class Starter implements LocalStarter {
   /** Saves the exit code for the next agent: only the parent receives it. */
   #onExit(child: ChildProcess, state: StateFile): void {
     const ended = (code: number | null, signal: NodeJS.Signals | null): void => {
-      const { name, token } = state;
+      const { name, pid, token } = state;
+      // Later, the id may belong to another process group.
+      if (pid !== undefined) tryKill(-pid);
       const end = {
         exitCode: exitCodeOf(code, signal),
         endedAt: this.#clock.now(),

@@ -63,9 +63,9 @@ export class DirectorySizes {
 /** Space on the disk, without other file systems below the directory; undefined if it can't be read. */
 async function measureDirectory(path: string): Promise<number | undefined> {
   await access(path, constants.R_OK | constants.X_OK);
-  let text = '';
+  const printed: string[] = [];
   const command = ['-c', '3', 'nice', '-n', '19', 'du', '-Hskx', '--', path];
-  await followTool('ionice', command, AbortSignal.timeout(longestMs), async (part) => void (text += part));
-  const [, size] = /^(\d+)\s/.exec(text) ?? [];
+  await followTool('ionice', command, AbortSignal.timeout(longestMs), async (lines) => void printed.push(...lines));
+  const [, size] = /^(\d+)\s/.exec(printed[0] ?? '') ?? [];
   return size === undefined ? undefined : Number(size) * kibibyte;
 }

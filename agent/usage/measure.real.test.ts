@@ -95,7 +95,9 @@ test('a container that uses half a processor and 50 MB is measured as such, also
 test('the usage of a process without limits includes its children', async () => {
   const files = createStateFiles(diskFiles, new TestLog(), Date.now);
   const engine = createProcessEngine({ ...ids, dataDir, files, starter: createProcessStarter({ dataDir, files }) });
-  const work = '$d = "a"; $d x= 50e6; while (1) { $t = (times)[0] + 0.1; 1 while (times)[0] < $t; select(undef, undef, undef, 0.1) }';
+  // Pauses only while it has used more than half of the time, counting the time of its system calls.
+  const work = `use POSIX (); $d = "a"; $d x= 50e6; ($start) = POSIX::times();
+    while (1) { ($now, $user, $system) = POSIX::times(); select(undef, undef, undef, 0.02) if 2 * ($user + $system) > $now - $start }`;
   const unit = await started(engine, specOf('web-1', { command: ['/bin/sh', '-c', 'perl -e "$0" & wait', work] }));
   try {
     const { network_received_bytes_per_s: received } = await untilHalfUsed('process', unit);

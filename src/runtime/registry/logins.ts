@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { tryKill } from '#runtime/system/exec.ts';
 import { deadline } from '#runtime/time/deadline.ts';
 import { helperLogin, type RegistryLogin, savedLogin } from '#plan/shared/registry-login.ts';
 
@@ -56,7 +57,7 @@ function askHelper(command: string, registry: string, signal: AbortSignal): Prom
     };
     const kill = (why: string): void => {
       child.stdout.destroy();
-      if (child.pid !== undefined) endGroup(child.pid);
+      if (child.pid !== undefined) tryKill(-child.pid);
       finish(why);
     };
     const stop = (): void => kill('was stopped');
@@ -75,12 +76,4 @@ function askHelper(command: string, registry: string, signal: AbortSignal): Prom
     child.stdin.on('error', () => undefined);
     child.stdin.end(registry);
   });
-}
-
-function endGroup(pid: number): void {
-  try {
-    process.kill(-pid, 'SIGKILL');
-  } catch {
-    // It has already exited.
-  }
 }

@@ -1,9 +1,10 @@
-// Finds and runs other programs on this machine, and replaces this process with one.
+// Finds, runs and kills other programs on this machine, and replaces this process with one.
 import { execFile, spawn } from 'node:child_process';
 import { constants } from 'node:fs';
 import { access, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
+import { LineSplitter } from '#plan/logs/lines.ts';
 
 /** Path of a program: in this program's own directory, or else in PATH. */
 export async function findBeside(name: string): Promise<string | undefined> {
@@ -54,18 +55,29 @@ export function runTool(name: string, args: readonly string[], input = ''): Prom
 }
 
 /**
- * Runs a tool that reports events, until it ends or `signal` ends it. Calls `onOutput` for each part of its output, after the previous call
- * is done. The tool also ends if this process is killed.
+ * Runs a tool that reports events, until it ends or `signal` ends it. Calls `onLines` with the whole lines that it has printed since the
+ * previous call, after that call is done. The tool also ends if this process is killed.
  */
 export async function followTool(
   name: string,
   args: readonly string[],
   signal: AbortSignal,
-  onOutput: (text: string) => Promise<void>,
+  onLines: (lines: string[]) => Promise<void>,
 ): Promise<void> {
   const command = ['--pdeathsig', 'KILL', name, ...args];
   const child = spawn('setpriv', command, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'ignore'], signal, killSignal: 'SIGKILL' });
   // Its output then ends too.
   child.on('error', () => undefined);
-  for await (const text of child.stdout.setEncoding('utf8')) await onOutput(String(text));
+  // A tool may write a line in pieces, as nft does.
+  const splitter = new LineSplitter(0, false);
+  for await (const chunk of child.stdout) await onLines(splitter.push(chunk as Buffer).map(({ text }) => text));
+}
+
+/** Sends SIGKILL to a process, or to a process group if `pid` is negative. Never throws. */
+export function tryKill(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL');
+  } catch {
+    // It has ended, or now belongs to another user.
+  }
 }

@@ -77,8 +77,8 @@ export async function removeLocalRange(range: string, table: string): Promise<vo
 export function watchTable(clock: Clock, table: string, onRemoval: () => void): { cancel(): void } {
   const closing = new AbortController();
   const { signal } = closing;
-  const report = async (removed: string): Promise<void> => {
-    if (!removed.includes(` ${table}\n`)) return;
+  const report = async (removals: string[]): Promise<void> => {
+    if (!removals.some((line) => line.endsWith(` ${table}`))) return;
     onRemoval();
     await clock.sleep(reportEveryMs, signal);
   };

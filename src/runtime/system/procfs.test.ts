@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { after, test } from 'node:test';
-import { listenersOf } from './procfs.ts';
+import { execWaitMs, listenersOf, processesWith } from './procfs.ts';
 
 const servers: Server[] = [];
 const files: number[] = [];
@@ -38,4 +38,15 @@ test('listeners are searched only among the first open files of a process', asyn
   const late = await listen();
   const ports = listenersOf(process.pid).map(({ port }) => port);
   assert.deepEqual([ports.includes(early), ports.includes(late)], [true, false]);
+});
+
+test('a process is found by its environment also during an exec', (context) => {
+  const again = `exec /bin/sh -c "$AGAIN" # ${'long'.repeat(20_000)} ${process.pid}`;
+  const child = spawn('/bin/sh', ['-c', again], { env: { ...process.env, AGAIN: again }, stdio: 'ignore' });
+  context.after(() => child.kill());
+  for (let search = 0; search < 50; search++) {
+    const since = performance.now();
+    // On a busy machine, an exec may take longer than the search waits.
+    assert.ok(processesWith('AGAIN', again).length === 1 || performance.now() - since >= execWaitMs);
+  }
 });

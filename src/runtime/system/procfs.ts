@@ -8,6 +8,13 @@ const ticksPerSecond = 100;
 /** An app may have a million files, connections and children: reading all of them would block the caller. */
 const limits = { processes: 16, names: 256, tableBytes: 524_288 } as const;
 
+/** How long one search waits for all processes that are in an exec, which usually takes less than 1 ms. */
+export const execWaitMs = 100;
+const neverChanged = new Int32Array(new SharedArrayBuffer(4));
+/** The limit of execve(2). Only the used part of the buffer needs memory. */
+const maxEnvironmentBytes = 6 * 1024 * 1024;
+let environmentBuffer: Buffer | undefined;
+
 /** The title of a process that asks to be replaced begins with this; `ps` shows it too. */
 export const leavingTitle = 'leaving';
 
@@ -25,8 +32,8 @@ export interface KernelProcess {
   cpuS: number;
 }
 
-/** The process, or undefined if it does not exist. A zombie is returned with state Z. */
-export function kernelProcess(pid: number): KernelProcess | undefined {
+/** /proc/PID/stat; `fields` begins with the third one of proc(5). */
+function statOf(pid: number): { title: string; fields: string[] } | undefined {
   let stat: string;
   try {
     stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -35,7 +42,14 @@ export function kernelProcess(pid: number): KernelProcess | undefined {
   }
   // The name in parentheses may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const title = stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')'));
+  return { title: stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')')), fields };
+}
+
+/** The process, or undefined if it does not exist. A zombie is returned with state Z. */
+export function kernelProcess(pid: number): KernelProcess | undefined {
+  const stat = statOf(pid);
+  if (!stat) return undefined;
+  const { fields, title } = stat;
   const [parent = 0, , session = 0] = fields.slice(1, 4).map(Number);
   const cpuS = fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / ticksPerSecond;
   return { pid, title, startTime: fields[19] ?? '', state: fields[0] ?? '', parent, session, cpuS };
@@ -61,18 +75,10 @@ export function processesWith(name: string, value: string): KernelProcess[] {
   return processesNaming(name).flatMap((found) => (found.value === value ? [found.process] : []));
 }
 
-/** Live processes with one of the variables in their environment, and its value. */
+/** Live processes with one of the variables in their environment, and its value. May block for about `execWaitMs`. */
 export function processesNaming(...names: string[]): { process: KernelProcess; value: string }[] {
   const found: { process: KernelProcess; value: string }[] = [];
-  for (const entry of readdirSync('/proc')) {
-    const pid = Number(entry);
-    if (!Number.isInteger(pid) || pid === process.pid) continue;
-    let environment: string;
-    try {
-      environment = readFileSync(`/proc/${pid}/environ`, 'utf8');
-    } catch {
-      continue;
-    }
+  for (const [pid, environment] of environments()) {
     const values = environment.split('\0').flatMap((one) => {
       const name = names.find((each) => one.startsWith(`${each}=`));
       return name === undefined ? [] : [one.slice(name.length + 1)];
@@ -81,6 +87,49 @@ export function processesNaming(...names: string[]): { process: KernelProcess; v
     if (known && known.state !== 'Z' && known.state !== 'X') found.push(...values.map((value) => ({ process: known, value })));
   }
   return found;
+}
+
+/** The environments of all other processes. */
+function* environments(): Generator<[pid: number, environment: string]> {
+  const all = readdirSync('/proc').map(Number);
+  const unread = new Set(all.filter((pid) => Number.isInteger(pid) && pid !== process.pid));
+  for (let until: number | undefined; ; ) {
+    const isLast = until !== undefined && performance.now() >= until;
+    for (const pid of unread) {
+      const environment = environmentOf(pid);
+      if (environment === undefined) continue;
+      unread.delete(pid);
+      yield [pid, environment];
+    }
+    if (unread.size === 0 || isLast) return;
+    until ??= performance.now() + execWaitMs;
+    Atomics.wait(neverChanged, 0, 0, 1);
+  }
+}
+
+/** Undefined during an exec, when the kernel shows an empty environment. */
+function environmentOf(pid: number): string | undefined {
+  try {
+    const environment = readEnvironment(pid);
+    if (environment !== '') return environment;
+  } catch {
+    // The process has ended, or belongs to another user.
+    return '';
+  }
+  const { 20: memoryBytes = '0', 24: codeEnd, 47: start, 48: end } = statOf(pid)?.fields ?? [];
+  // Zombies and kernel threads have no memory. An exec sets the end of the code after the environment.
+  return memoryBytes === '0' || (codeEnd !== '0' && start === end) ? '' : undefined;
+}
+
+/** With a single read: after an exec, a second one would find nothing. */
+function readEnvironment(pid: number): string {
+  environmentBuffer ??= Buffer.allocUnsafeSlow(maxEnvironmentBytes);
+  const descriptor = openSync(`/proc/${pid}/environ`, 'r');
+  try {
+    return environmentBuffer.toString('utf8', 0, readSync(descriptor, environmentBuffer));
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 /** A row of /proc/net/tcp. */

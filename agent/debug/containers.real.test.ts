@@ -25,7 +25,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { silentLog } from '#runtime/log.ts';
 import type { Engine } from '#runtime/ports.ts';
 import { systemRandom } from '#runtime/random.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { DebugContainers } from './containers.ts';
 import { DebugSessions } from './sessions.ts';
@@ -36,6 +36,8 @@ const ports = { store, clock: systemClock, random: systemRandom, log: silentLog,
 const { signal } = new AbortController();
 const rules: NodePolicy = {};
 const path = debugPath('web', 'web-0');
+/** With a real clock, retries would continue after the engine has stopped, and the test would never end. */
+const clock = new SimulatedClock();
 let handle: DockerEngineHandle;
 let docker: Docker;
 let engine: Engine;
@@ -46,7 +48,7 @@ let anna: ClientIdentity;
 /** As an agent that has just started. */
 function containers(): DebugContainers {
   const policy = { rules: () => rules, admit: () => assert.fail('not for apps'), admitImage: () => Promise.resolve() };
-  return new DebugContainers({ ...ports, nodeId: 'node-1', socketPath: handle.agentSocketPath, image: benchImage, engine, policy });
+  return new DebugContainers({ ...ports, clock, nodeId: 'node-1', socketPath: handle.agentSocketPath, image: benchImage, engine, policy });
 }
 
 before(async () => {
@@ -101,6 +103,11 @@ async function left(): Promise<number> {
     .length;
 }
 
+async function areRemoved(): Promise<boolean> {
+  await clock.advance(clock.untilNext() ?? 0);
+  return (await left()) === 0;
+}
+
 /** Runs a command without a terminal. */
 async function run(command: string[], input = ''): Promise<{ code: number | undefined; out: string; err: string }> {
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
@@ -111,6 +118,16 @@ async function run(command: string[], input = ''): Promise<{ code: number | unde
   const code = await converse(await openChannel({ server, own: anna, path, signal }), { command }, { stdin, stdout, stderr });
   return { code, ...printed };
 }
+
+// First, as the sessions of other tests remove containers too.
+test('a container that the engine lists, but does not find yet, is removed later', async (t) => {
+  await docker.createContainer({ Image: benchImage, Labels: { [labelNames.cluster]: clusterId, [debugLabel]: 'node-1' } });
+  const missing = Object.assign(new Error('No such container'), { statusCode: 404 });
+  t.mock.method(Docker.Container.prototype, 'remove', () => Promise.reject(missing), { times: 1 });
+  await containers().clean();
+  assert.equal(clock.pending, 1);
+  await waitFor('the removal', areRemoved);
+});
 
 test('a shell beside the app has a terminal that follows the size of the client, and passes its exit code', async () => {
   const [stdin, stderr] = [new PassThrough(), new PassThrough()];
@@ -134,7 +151,7 @@ test('a shell beside the app has a terminal that follows the size of the client,
   });
   stdin.write('exit 3\n');
   assert.equal(await ended, 3);
-  await waitFor('the removal', async () => (await left()) === 0);
+  await waitFor('the removal', areRemoved);
 });
 
 test('a command reaches the files, processes and ports of the app; its input, output and errors stay apart', async () => {
@@ -147,7 +164,7 @@ test('a command reaches the files, processes and ports of the app; its input, ou
   const ben = await registerClient({ ...ports, user: 'ben', role: 'viewer' });
   await assert.rejects(openChannel({ server, own: ben, path, signal }), /needs the role operator/);
   await ben.close();
-  await waitFor('the removal', async () => (await left()) === 0);
+  await waitFor('the removal', areRemoved);
 });
 
 test('a container is removed when its client is killed, and by the next agent', async () => {
@@ -162,12 +179,13 @@ test('a container is removed when its client is killed, and by the next agent', 
   await waitFor('its container', async () => (await left()) === 1);
   client.kill('SIGKILL');
   await once(client, 'exit');
-  await waitFor('the removal', async () => (await left()) === 0);
+  await waitFor('the removal', areRemoved);
   const channel = await openChannel({ server, own: anna, path, signal });
   const closed = new Promise((resolve) => channel.once('close', resolve));
   channel.send(JSON.stringify({ command: ['/busybox', 'sleep', '1000'] }));
   await waitFor('another container', async () => (await left()) === 1);
   await containers().clean();
-  assert.equal(await left(), 0);
+  // The session may have begun the removal, and then `clean` does not wait for it.
+  await waitFor('the removal by the next agent', areRemoved);
   await closed;
 });

@@ -55,7 +55,7 @@ export class DebugContainers {
 
   /** Removes containers that are not in use. Repeats that until it succeeds. */
   async clean(): Promise<void> {
-    const { clock, clusterId, log, nodeId } = this.#options;
+    const { clusterId, log, nodeId } = this.#options;
     this.#again?.cancel();
     try {
       const label = [`${labelNames.cluster}=${clusterId}`, `${debugLabel}=${nodeId}`];
@@ -63,16 +63,22 @@ export class DebugContainers {
         if (!Names.some((name) => this.#used.has(name.slice(1)))) await this.#remove(Id);
     } catch (thrown) {
       log.debug({ err: engineError(thrown, 'remove containers of debug') }, 'the agent retries it');
-      this.#again = clock.after(againMs, () => void this.clean());
+      this.#cleanLater();
     }
+  }
+
+  #cleanLater(): void {
+    this.#again?.cancel();
+    this.#again = this.#options.clock.after(againMs, () => void this.clean());
   }
 
   async #remove(id: string): Promise<void> {
     try {
       await this.#docker.getContainer(id).remove({ force: true, v: true });
     } catch (thrown) {
-      // It is gone, or another request removes it.
       if (statusOf(thrown) !== 404 && statusOf(thrown) !== 409) throw thrown;
+      // It may not be gone: the engine lists a new container before other requests find it.
+      this.#cleanLater();
     }
   }
 

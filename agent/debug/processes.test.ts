@@ -52,6 +52,19 @@ test('a command has the directory and the environment of the app, without its se
   assert.equal(await findProcess(starter, 'other', 'web-0'), undefined);
 });
 
+test('a command and its children end also if they have replaced their environment', async () => {
+  const script = 'env -i /bin/sh -c "echo started; /bin/sleep 100; echo left" & read -r _';
+  const commands = { exit: ['sh', '-c', script], removal: ['env', '-i', '/bin/sh', '-c', `${script}; wait`] };
+  for (const [cause, command] of Object.entries(commands)) {
+    const { ended, printed, run } = await start({ command });
+    await waitFor('its child', () => printed[0] !== '');
+    run.input.end();
+    if (cause === 'removal') await run.remove();
+    await ended;
+    assert.equal(printed[0], 'started\n', cause);
+  }
+});
+
 test('a terminal has the size of the client, follows it, and passes the exit code', async () => {
   const { ended, printed, run } = await start({ command: ['sh'], terminal: { columns: 77, rows: 31, type: 'vt100' } });
   run.input.write('stty size; echo $TERM\n');

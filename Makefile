@@ -16,6 +16,9 @@ validators := node_modules/.validators
 
 .PHONY: help setup build check test test-files test-all coverage sim soak soak-chainfire fuzz-mesh demo demo-cluster bench bench-mesh generate format clean
 
+# tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
+check test test-all: export GOGC := 400
+
 help: ## Show the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | column -t -s $$'\t'
 
@@ -35,7 +38,7 @@ build: $(validators) ## Build the single-file executables in dist/
 	node build.ts
 
 check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and folder sizes
-	tsc
+	tsc --checkers 2
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip
@@ -44,18 +47,18 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node .ci/words.ts
 	node schemas/docs.ts --check
 
+# The tests run beside the checks, some of which use a single processor.
 test: $(validators) ## Check the sources and run all tests that need only npm, as any user
 	@$(MAKE) --no-print-directory -j2 check test-files
 
-# Beside the checks, some of which use a single processor.
-test-files: $(validators)
-	node e2e/run.ts
+test-files: $(validators) ## Run the tests of `make test` without the checks, or only FILES='PATH…'
+	node e2e/run.ts $(FILES)
 
 test-all: setup ## Run the tests on real parts (etcd, Docker, Caddy, ...), as root
 	node e2e/run.ts real
 
 # Without the compile cache, because the coverage of cached code is inexact.
-coverage: setup ## Run the unit tests and report their line coverage
+coverage: setup build ## Run the unit tests and report their line coverage
 	node --test --test-reporter=spec --test-concurrency=3 $(COVERAGE) $(UNIT)
 
 SEEDS ?= 100
@@ -75,7 +78,7 @@ soak-chainfire: setup build ## Run long tests of the embedded store: 200 kills, 
 	FUZZ_S=600 $(NODE_TEST) src/chainfire/hostile.test.ts
 
 FUZZ_S ?= 600
-fuzz-mesh: setup ## Send hostile input to every port of the mesh agent for FUZZ_S seconds; FUZZ_SEED=N repeats a run
+fuzz-mesh: setup build ## Send hostile input to every port of the mesh agent for FUZZ_S seconds; FUZZ_SEED=N repeats a run
 	FUZZ_S=$(FUZZ_S) $(NODE_TEST) mesh-agent/hostile.real.test.ts
 
 demo: build ## Run the demo on this machine alone, as any user, with nothing installed

@@ -88,14 +88,16 @@ function isReported(path: string, damage: string): boolean {
   return path.endsWith('.json') || damage === 'a directory' || damage === 'unreadable';
 }
 
-const paths: string[] = [];
-await withBed(async (bed) => {
-  await begin(bed);
-  paths.push(...new Set(bed.host.files.all().map(named)));
-});
-
-for (const path of paths) {
-  test(`damage to ${path}: the node keeps working, and its apps keep running`, async (context) => {
-    for (const damage of Object.keys(damages)) await context.test(damage, () => survives(path, damage));
+test('each state file of an agent', async (context) => {
+  const paths: string[] = [];
+  await withBed(async (bed) => {
+    await begin(bed);
+    paths.push(...new Set(bed.host.files.all().map(named)));
   });
-}
+  assert.notDeepEqual(paths, []);
+  for (const path of paths) {
+    await context.test(`damage to ${path}: the node keeps working, and its apps keep running`, async (ofPath) => {
+      for (const damage of Object.keys(damages)) await ofPath.test(damage, () => survives(path, damage));
+    });
+  }
+});

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { join } from 'node:path';
-import { commandOf } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import type { Store } from '#runtime/ports.ts';

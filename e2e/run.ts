@@ -6,57 +6,27 @@ import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { glob } from 'node:fs/promises';
 import { availableParallelism, cpus } from 'node:os';
-import { basename, join } from 'node:path';
-import { buildPrograms } from '#build.ts';
-import { globalSetup, globalTeardown } from './global-setup.ts';
+import { join, relative } from 'node:path';
+import { globalSetup, globalTeardown } from './runner/global-setup.ts';
+import { guardChildren } from './harness/owned.ts';
 import { hermeticPath, needsRealParts } from './harness/real-parts.ts';
+import { type Group, groupsOf, nextGroup } from './runner/groups.ts';
 
 const root = join(import.meta.dirname, '..');
 const work = join(root, '.work');
 const limits = {
-  /** Files at the same time: `least` even on a busy machine, `most` on an idle one. */
-  least: availableParallelism(),
-  most: 3 * availableParallelism(),
   /** Share of idle processor time that allows one more file. */
-  idle: 0.25,
+  idle: 0.2,
   lookMs: 500,
   /** Time limit of a file; the slowest file needs less than a third of it. */
   fileMs: 1_800_000,
 };
 
+/** With its small initial heap, V8 runs a full collection after every few buffers. The programs under test keep their own flags. */
+const heapFlags = ['--initial-old-space-size=256', '--external-memory-accounted-in-global-limit'];
+
 /** Enough to see the cause: the whole error is in the output of its file. */
 const errorLines = 12;
-
-/** The slowest files start first, so that the run does not wait for one of them at its end. */
-const longest = [
-  'examples.real',
-  'examples.real',
-  'steps.real',
-  'placing.real',
-  'kills.real',
-  'demo.real',
-  'by-hand.real',
-  'secured.real',
-  'hosts.real',
-  'lifecycle.real',
-  'grpc.real',
-  'load.real',
-  'names.real',
-  'jobs.real',
-  'disk.real',
-  'dev.real',
-  'rotation.real',
-  'lost-node.real',
-  'access',
-  'demo',
-  'lost-node',
-  'damaged',
-  'revocation',
-  'sim',
-];
-
-/** The tests of each folder share a process, because most of their time would be loading the same modules. */
-const shared = ['cli', 'http2', 'model', 'pki', 'plan', 'runtime', 'store'].map((name) => `src/${name}/`);
 
 interface Result {
   /** Or the folder. */
@@ -68,20 +38,11 @@ interface Result {
   output: string;
 }
 
-/** A name, and the test files that run in one process. */
-type Unit = [name: string, files: string[]];
-
-function unitsOf(files: readonly string[]): Unit[] {
-  const folderOf = (file: string): string => (needsRealParts(file) ? undefined : shared.find((folder) => file.startsWith(folder))) ?? file;
-  return [...Map.groupBy(files, folderOf)].sort(([, one], [, other]) => other.length - one.length);
-}
-
 async function findFiles(real: boolean): Promise<string[]> {
   const found: string[] = [];
   const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'schemas', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
   for await (const path of glob(patterns, { cwd: root })) if (needsRealParts(path) === real) found.push(path);
-  const rank = (path: string): number => [...longest, basename(path, '.test.ts')].indexOf(basename(path, '.test.ts'));
-  return found.sort((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1));
+  return found;
 }
 
 /** Processor time of all children that have ended. */
@@ -93,15 +54,19 @@ function reapedSeconds(): number {
 
 let reapedBefore = 0;
 
-function runUnit([file, files]: Unit, env: NodeJS.ProcessEnv): Promise<Result> {
+function runGroup({ name: file, files, isBackground }: Group, env: NodeJS.ProcessEnv): Promise<Result> {
   const log = join(work, 'tests', `${file.replaceAll('/', '.')}.log`);
   const out = openSync(log, 'w');
   const since = performance.now();
-  const mode = files.length === 1 ? [] : ['--test', '--test-isolation=none'];
-  const child = spawn(process.execPath, [...mode, '--test-reporter=spec', ...files.map((one) => join(root, one))], {
+  const mode = files.length === 1 ? [] : [join(import.meta.dirname, 'runner/together.ts')];
+  const node = [process.execPath, ...heapFlags, '--test-reporter=spec', ...mode, ...files];
+  const [command = '', ...args] = isBackground ? ['nice', '-n', '19', ...node] : node;
+  const child = spawn(command, args, {
     cwd: root,
     env,
     stdio: ['ignore', out, out],
+    // Linux shares processors between sessions: in a single one, all tests and their agents would get as much time as one app.
+    detached: !isBackground,
     timeout: limits.fileMs,
     killSignal: 'SIGKILL',
   });
@@ -117,23 +82,26 @@ function runUnit([file, files]: Unit, env: NodeJS.ProcessEnv): Promise<Result> {
         file,
         seconds: (performance.now() - since) / 1000,
         busySeconds,
-        passed: code === 0 && countOf(output, 'skipped') === 0,
+        // A process that exits early prints no counts, and skipped suites have only their mark.
+        passed: code === 0 && countOf(output, 'pass') > 0 && !/^\s*﹣ /m.test(output) && countOf(output, 'skipped') === 0,
         output,
       });
     });
   });
 }
 
+/** Milliseconds of all processors since the start of the machine. */
+function processorTimes(): { idle: number; all: number } {
+  const times = cpus().map((cpu) => cpu.times);
+  const idle = times.reduce((sum, one) => sum + one.idle, 0);
+  return { idle, all: times.reduce((sum, one) => sum + one.idle + one.user + one.sys + one.nice + one.irq, 0) };
+}
+
 /** Returns a function that reports whether processors were idle since its last measurement, at most every `lookMs`. */
 function watchProcessors(): () => boolean {
-  const read = (): { idle: number; all: number } => {
-    const times = cpus().map((cpu) => cpu.times);
-    const idle = times.reduce((sum, one) => sum + one.idle, 0);
-    return { idle, all: times.reduce((sum, one) => sum + one.idle + one.user + one.sys + one.nice + one.irq, 0) };
-  };
-  let last = read();
+  let last = processorTimes();
   return () => {
-    const now = read();
+    const now = processorTimes();
     const passed = now.all - last.all;
     if (passed < 0.9 * limits.lookMs * cpus().length) return false;
     const idle = (now.idle - last.idle) / passed;
@@ -142,24 +110,26 @@ function watchProcessors(): () => boolean {
   };
 }
 
-async function runAll(units: readonly Unit[], env: NodeJS.ProcessEnv): Promise<Result[]> {
+async function runAll(groups: readonly Group[], env: NodeJS.ProcessEnv): Promise<Result[]> {
   const results: Result[] = [];
-  const running = new Set<Promise<void>>();
-  const waiting = [...units];
+  const run = async (group: Group): Promise<void> => {
+    const result = await runGroup(group, env);
+    results.push(result);
+    report(result, `${results.length}/${groups.length}`);
+  };
+  const background = groups.filter(({ isBackground }) => isBackground).map(run);
+  const waiting = groups.filter(({ isBackground }) => !isBackground);
+  const running = new Map<Group, Promise<unknown>>();
   const haveTime = watchProcessors();
-  while (waiting.length > 0 || running.size > 0) {
-    const room = running.size < limits.least || (running.size < limits.most && haveTime());
-    const unit = room ? waiting.shift() : undefined;
-    if (unit !== undefined) {
-      const one = runUnit(unit, env).then((result) => {
-        results.push(result);
-        report(result, `${results.length}/${units.length}`);
-        running.delete(one);
-      });
-      running.add(one);
-    }
-    if (running.size >= limits.least || waiting.length === 0) await Promise.race([...running, pause()]);
+  while (waiting.length > 0) {
+    const group = nextGroup(waiting, [...running.keys()], { processors: availableParallelism(), isIdle: haveTime() });
+    if (group) {
+      waiting.splice(waiting.indexOf(group), 1);
+      const ended = run(group).then(() => running.delete(group));
+      running.set(group, ended);
+    } else await Promise.race([...running.values(), pause()]);
   }
+  await Promise.all([...background, ...running.values()]);
   return results;
 }
 
@@ -184,21 +154,29 @@ function failuresOf({ file, output }: Result): string {
 async function main(): Promise<void> {
   const named = process.argv.slice(2);
   const all = named.length === 0 || named[0] === 'real';
-  const files = all ? await findFiles(named.length > 0) : named;
+  const files = all ? await findFiles(named.length > 0) : named.map((file) => relative(root, file));
   const real = files.some(needsRealParts);
   if (all && real && process.getuid?.() !== 0) throw new Error('the tests on real parts need root: namespaces, limits and other users');
   mkdirSync(join(work, 'tests'), { recursive: true });
-  await (real ? globalSetup() : buildPrograms(join(root, 'dist')));
+  const before = processorTimes();
+  guardChildren();
+  await globalSetup(real);
   const env = {
     ...process.env,
     NODE_COMPILE_CACHE: join(work, 'compiled'),
     ...(real ? {} : { PATH: hermeticPath(join(work, 'refused')) }),
   };
-  const results = await runAll(unitsOf(files), env);
+  const results = await runAll(
+    groupsOf(files, (file) => readFileSync(join(root, file), 'utf8')),
+    env,
+  );
   await globalTeardown();
   const failed = results.filter(({ passed }) => !passed);
   const tests = results.reduce((sum, { output }) => sum + countOf(output, 'pass'), 0);
-  process.stdout.write(`\n${tests} tests passed in ${results.length} files\n`);
+  const after = processorTimes();
+  const busySeconds = (after.all - after.idle - (before.all - before.idle)) / 1000;
+  const spent = `${process.uptime().toFixed(0)} s, ${busySeconds.toFixed(0)} s of this machine's processor time`;
+  process.stdout.write(`\n${tests} tests of ${files.length} files passed in ${spent}\n`);
   if (failed.length > 0) process.stdout.write(`\nfailed:\n${failed.map(failuresOf).join('\n')}\n`);
   if (failed.length > 0 || tests === 0) process.exitCode = 1;
 }

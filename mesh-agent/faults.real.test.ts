@@ -172,6 +172,8 @@ before(async () => {
   await mesh.place({ name: 'front', control, upstreams: [{ service: 'tcp', port: own }] });
   const faulty = ['--import', new URL('./testing/faults.ts', import.meta.url).href];
   program = await Program.start(mesh, ['--log-level', 'error'], {
+    // The faults are inserted into the sources.
+    main: join(import.meta.dirname, 'main.ts'),
     flags: faulty,
     env: { [faultSettings.file]: faultsFile(), [faultSettings.seed]: String(seed) },
   });

@@ -3,7 +3,8 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commandOf, instancesOf, run, waitReady } from '#e2e/harness/cluster.ts';
+import { instancesOf, run, waitReady } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
 import {

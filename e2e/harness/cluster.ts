@@ -10,11 +10,9 @@ import { noteContainers, removeLabelled } from './containers.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { DockerEngineHandle } from './servers/dockerd.ts';
 import { type RunningEtcd, startStore } from './servers/etcd.ts';
+import { commandOf } from './programs.ts';
 import { type Identity, readStore } from './records.ts';
 import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
-
-const repository = join(import.meta.dirname, '../..');
-const nodeBinary = process.execPath;
 
 export interface ClusterOptions {
   name: string;
@@ -100,15 +98,6 @@ export interface Cluster {
   /** Kills the agent, the sidecar, Caddy and all apps of a node, like a power cut. */
   killNode(nodeId: string): Promise<void>;
   stop(): Promise<void>;
-}
-
-/** Whether the programs have random texts for all reasons; see global-setup.ts. */
-export const isReworded = process.env['REWORD'] === '1';
-export const programDir = join(repository, isReworded ? '.work/reworded' : 'dist');
-
-/** Command and first arguments of a program that global-setup.ts has built. */
-export function commandOf(program: 'ctl' | 'controller' | 'agent' | 'mesh-agent'): [string, ...string[]] {
-  return [nodeBinary, join(programDir, `photoncloud-${program}`)];
 }
 
 /** Runs a command and waits for its end. */

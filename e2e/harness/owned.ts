@@ -29,7 +29,7 @@ const guardScript = 'cat >/dev/null; grep -qsaF "$1" /proc/[0-9]*/environ "$TMPD
 let guarded = false;
 
 /** Marks all later children with this process as their owner, and starts the guard that ends them. */
-function guardChildren(): void {
+export function guardChildren(): void {
   if (guarded) return;
   guarded = true;
   const env = { ...process.env, [ownerVariable]: undefined, PATH: `${process.env['PATH']}:/usr/bin:/bin`, TMPDIR: tmpdir() };

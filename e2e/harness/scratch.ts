@@ -208,16 +208,17 @@ export const patienceMs = 300_000;
 
 /**
  * Waits until `look` returns a truthy value. After `timeoutMs` it throws an error with `what` and the last result.
- * Pauses grow to 100 ms, and further if `look` is slow, to leave the processor to the programs under test.
+ * Pauses grow to 100 ms, after 3 s to 500 ms, and further if `look` is slow, to leave the processor to the programs under test.
  */
 export async function waitFor<T>(
   what: string,
   look: () => Promise<T> | T,
   timeoutMs = patienceMs,
 ): Promise<Exclude<NonNullable<T>, false>> {
-  const until = performance.now() + timeoutMs;
+  const start = performance.now();
+  const until = start + timeoutMs;
   let last: unknown;
-  for (let pauseMs = 5; ; pauseMs = Math.min(1.5 * pauseMs, 100)) {
+  for (let pauseMs = 10; ; pauseMs = Math.min(1.5 * pauseMs, performance.now() - start < 3000 ? 100 : 500)) {
     const since = performance.now();
     try {
       const found = await look();

@@ -80,9 +80,15 @@ function loaded(version: number, back: Manifest = onOthers): Manifest[] {
     command: [process.execPath, join(import.meta.dirname, '../load/app.mjs')],
     env: { VERSION: String(version), COLLECTOR_HOST: scene.gateway, COLLECTOR_PORT: String(collector.port), ...env },
   });
+  // With lost packets, a request may take longer than the usual drain of tests.
+  const drain = { drain_s: 20 };
   return [
-    serviceOf('back', { update: { max_unavailable: 0 }, ...back }, run({})),
-    serviceOf('front', { routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } }, run({ UPSTREAM: 'back' })),
+    serviceOf('back', { ...drain, update: { max_unavailable: 0 }, ...back }, run({})),
+    serviceOf(
+      'front',
+      { ...drain, routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } },
+      run({ UPSTREAM: 'back' }),
+    ),
   ];
 }
 
@@ -224,17 +230,21 @@ const counter = (version: number): Manifest =>
 
 test('a follower of a service gets each line of all hosts once and in order, during a rolling update', async () => {
   await rollOut(cluster, counter(1));
+  const old = await readyInstances(cluster, 'counter', 3);
   const program = startCtl(cluster, 'logs', 'counter', '-f');
   await waitFor('output', () => program.log().length > 100_000);
   await rollOut(cluster, counter(2));
   await exactly('counter', 3);
-  const ends = (): number => program.log().split(' end\n').length - 1;
-  await waitFor('the last lines of the old instances', () => ends() === 3);
-  await waitFor('output of all instances', () => numbersIn(program.log().replace(/[^\n]*$/, '')).size === 6);
+  const current = await readyInstances(cluster, 'counter', 3);
+  // By name: on a busy machine a host may lose its short lease, and then further instances come and go.
+  await waitFor('the last lines of the old instances, and output of the new ones', () => {
+    const printed = numbersIn(program.log().replace(/[^\n]*$/, ''));
+    const of = ({ instance_id: id }: Instance) => printed.get(`${id} 1`);
+    const running = [...printed.values()].filter(({ hasEnded }) => !hasEnded);
+    return old.every((one) => of(one)?.hasEnded) && current.every(of) && running.length === 3;
+  });
   assert.equal(await program.stop('SIGINT'), 0, program.log().slice(-500));
-  const found = [...numbersIn(program.log()).values()];
-  assert.equal(found.filter(({ hasEnded }) => hasEnded).length, 3);
-  for (const one of found) checkNumbers(one);
+  for (const one of numbersIn(program.log()).values()) checkNumbers(one);
 });
 
 test('the output of an instance whose host was drained is still there', async () => {

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { commandOf } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { entering, type HostNet } from './net.ts';
 

@@ -7,7 +7,8 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
 import { type DecodedPacket, TRUNCATED_RESPONSE } from 'dns-packet';
-import { type AgentHandle, type Cluster, commandOf } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { benchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, startProgram } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -123,7 +124,7 @@ function calleesOf(version: number): Manifest[] {
     const settings = `-c cluster_name=${name} -c listen_addresses=* -c unix_socket_directories= -c fsync=off -c shared_buffers=4MB`;
     const script = `cp -r ${files}/postgres /tmp/data && exec ${postgres}/postgres -D /tmp/data ${settings.replaceAll('*', "'*'")}`;
     // PostgreSQL accepts connections before it answers queries.
-    const health = { type: 'tcp', interval_s: 1, healthy_after: 20 };
+    const health = { type: 'command', command: ['/busybox', 'grep', '-q', '^ready', '/tmp/data/postmaster.pid'], interval_s: 3 };
     return callee(name, { ...tcp(5432), health }, '/bin/sh', '-c', script);
   };
   const mariadb =

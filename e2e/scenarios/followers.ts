@@ -1,7 +1,8 @@
 // Follows the output of instances that print numbers, to find lost, doubled and reordered lines.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { type Cluster, commandOf } from '#e2e/harness/cluster.ts';
+import { type Cluster } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { type Program, startProgram } from '#e2e/harness/scratch.ts';
 
 /** Runs photoncloud-ctl until it is stopped. */

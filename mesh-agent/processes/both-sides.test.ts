@@ -16,7 +16,8 @@ let mesh: Mesh;
 let etcd: RunningEtcd;
 let programs: Program[];
 let rpc: Client;
-const [control, upstream] = [await freePort(), await freePort()];
+let control: number;
+let upstream: number;
 const kept = new Agent({ keepAlive: true });
 
 async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Server): Promise<void> {
@@ -31,6 +32,7 @@ async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Serve
 }
 
 before(async () => {
+  [control, upstream] = [await freePort(), await freePort()];
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));

@@ -17,7 +17,9 @@ import { ask, Program } from '#mesh-agent/testing/program.ts';
 let mesh: Mesh;
 let etcd: RunningEtcd;
 let program: Program;
-const [control, upstream, names] = [await freePort(), await freePort(), await freePort()];
+let control: number;
+let upstream: number;
+let names: number;
 /** Source address of the calling container, and the address of the called service. */
 const [container, webAddress] = ['127.9.1.2', '127.211.0.10'];
 
@@ -34,6 +36,7 @@ async function serve(name: string, protocol: 'http' | 'tcp', app: number): Promi
 }
 
 before(async () => {
+  [control, upstream, names] = [await freePort(), await freePort(), await freePort()];
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
+import { programFile } from '#e2e/harness/programs.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { exchange } from '#runtime/net/http-request.ts';
 import { openEtcd } from '#store/etcd/client.ts';
@@ -14,6 +15,8 @@ import { defaultConfigDir, type Mesh } from './fixture.ts';
 interface Runtime {
   flags: readonly string[];
   env: Record<string, string>;
+  /** Default: the built program. */
+  main?: string;
   /** Directory of its configuration files, as given to `place`, if the mesh has several agents. */
   configDir?: string;
 }
@@ -34,7 +37,7 @@ export class Program {
     this.socketPath = join(mesh.dir, `${configDir}.sock`);
     this.health = health;
     const own = ['--config', join(mesh.dir, configDir), '--admin', `unix:${this.socketPath}`, '--health-listen', `127.0.0.1:${health}`];
-    this.args = [...node.flags, join(import.meta.dirname, '../main.ts'), ...own, ...flags];
+    this.args = [...node.flags, node.main ?? programFile('mesh-agent'), ...own, ...flags];
     this.#child = spawn(process.execPath, this.args, {
       stdio: ['ignore', 'pipe', 'pipe'],
       env: this.#env,

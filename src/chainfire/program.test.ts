@@ -184,5 +184,5 @@ test('files that cannot be used are named, with what to do', async () => {
     assert.doesNotMatch(said, /^ +at /m);
   }
   assert.match(certificate.said, /missing\.crt: could not use this file \(ENOENT\)/);
-  assert.match(directory.said, /main\.ts.data: could not use this file/);
+  assert.match(directory.said, /photoncloud-chainfire.data: could not use this file/);
 });

@@ -2,17 +2,17 @@
 // signals, pipes and races.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { programFile } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { explain } from '#model/reasons.ts';
 import { keyOf } from '#model/keys.ts';
 import { runHere } from './testing/run.ts';
 
-const main = new URL('main.ts', import.meta.url).pathname;
 const limitMs = 30_000;
 
 interface Output {
@@ -28,11 +28,15 @@ interface RunOptions {
 
 let etcd: RunningEtcd;
 let dir: string;
+/** A copy of the program, without an agent beside it. */
+let main: string;
 let clusters = 0;
 
 before(async () => {
   etcd = await startEtcd();
   dir = mkdtempSync(join(tmpdir(), 'photoncloud-ctl-'));
+  main = join(dir, 'photoncloud-ctl');
+  copyFileSync(programFile('ctl'), main);
 });
 after(async () => {
   await etcd.stop();

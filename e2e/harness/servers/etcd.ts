@@ -7,9 +7,11 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { programFile } from '#e2e/harness/programs.ts';
 import { noteStarted, ownDirectory } from '#e2e/harness/owned.ts';
 import { isHermetic, startsRealPart } from '#e2e/harness/real-parts.ts';
-import { freePort, removeScratch } from '#e2e/harness/scratch.ts';
+import { freePort, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { exchange } from '#runtime/net/http-request.ts';
 
 const run = promisify(execFile);
 const readyTimeoutMs = 30_000;
@@ -95,7 +97,7 @@ const etcd: Flavour = {
 };
 
 const chainfire: Flavour = {
-  command: join(import.meta.dirname, '../../../dist/photoncloud-chainfire'),
+  command: programFile('chainfire'),
   healthPath: 'readyz',
   arguments: ({ dataDir, client, metricsUrl }, tls) => ({
     'data-dir': join(dataDir, 'data'),
@@ -212,18 +214,17 @@ class Etcd implements RunningEtcd {
   }
 
   async #ready(child: ChildProcess): Promise<void> {
-    const deadline = performance.now() + readyTimeoutMs;
-    while (performance.now() < deadline) {
-      if (child.pid === undefined) throw new Error(`${this.#flavour.command} is missing. Run \`make setup build\``);
-      if (child.exitCode !== null || child.signalCode !== null) throw new Error(`the store ended at its start: ${await this.#lastWords()}`);
-      const healthy = await fetch(`${this.metricsUrl}/${this.#flavour.healthPath}`, { signal: AbortSignal.timeout(1000) }).then(
-        async (response) => response.ok && !(await response.text()).includes('false'),
-        () => false,
-      );
-      if (healthy) return;
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-    throw new Error(`the store did not answer within ${readyTimeoutMs} ms: ${await this.#lastWords()}`);
+    if (child.pid === undefined) throw new Error(`${this.#flavour.command} is missing. Run \`make setup build\``);
+    const hasEnded = (): boolean => child.exitCode !== null || child.signalCode !== null;
+    const isHealthy = async (): Promise<boolean> => {
+      const { hostname, port } = new URL(this.metricsUrl);
+      const asked = { hostname, port, path: `/${this.#flavour.healthPath}` };
+      const { status, text } = await exchange(asked, { timeoutMs: 1000, largestAnswer: 10_000 });
+      return status === 200 && !text.includes('false');
+    };
+    const inTime = await waitFor('the store', () => hasEnded() || isHealthy(), readyTimeoutMs).catch(() => false);
+    if (hasEnded()) throw new Error(`the store ended at its start: ${await this.#lastWords()}`);
+    if (!inTime) throw new Error(`the store did not answer within ${readyTimeoutMs} ms: ${await this.#lastWords()}`);
   }
 
   async #lastWords(): Promise<string> {

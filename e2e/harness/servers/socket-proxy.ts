@@ -69,8 +69,8 @@ class Proxy implements SocketProxy {
       outgoing.sendDate = false;
       outgoing.writeHead(answer.statusCode ?? 502, answer.statusMessage, answer.rawHeaders);
       // A stream of events may have no content for minutes.
-      outgoing.flushHeaders();
-      pipeline(answer, outgoing, () => undefined);
+      if (answer.headers['content-length'] === undefined) outgoing.flushHeaders();
+      answer.once('error', () => outgoing.destroy()).pipe(outgoing);
     });
     asked.once('error', () => {
       if (outgoing.headersSent) outgoing.destroy();

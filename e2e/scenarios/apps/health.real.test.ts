@@ -17,6 +17,7 @@ import {
   startScene,
   statusOf,
 } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -48,7 +49,7 @@ test('a service waits for the command of another one, whose output ctl why shows
   await apply(cluster, ...nodesOf(cluster), checked('db'), checked('web', { after: ['db'], health: { type: 'image' } }));
   const sick = async (): Promise<boolean> => (await instances(cluster, 'db'))[0]?.state === 'unhealthy';
   await eventually(cluster, 'db to be unhealthy', sick);
-  assert.match((await cluster.ctl(['why', 'db'])).stdout, /the health check exited with code 1: cat: can't open '\/tmp\/ok'/);
+  assert.match((await cluster.ctl(['why', 'db'])).stdout, worded(/the health check exited with code 1: cat: can't open '\/tmp\/ok'/));
   assert.equal((await statusOf(cluster, 'web'))?.blocked[0]?.reason, 'waiting_for_dependency');
   await inContainer('db', 'touch', '/tmp/ok');
   const [ready] = await readyInstances(cluster, 'db', 1);

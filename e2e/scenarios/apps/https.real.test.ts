@@ -9,6 +9,7 @@ import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
 import { type AgentHandle, type Cluster, type Output, startCluster } from '#e2e/harness/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, call, eventually, ingressOf, nodesActive, nodesOf, readRecord, serviceOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
 let acme: AcmeServer;
@@ -79,6 +80,6 @@ test('if a host name does not resolve to an ingress node, the node serves HTTP a
 test('if a second service uses the same host, apply --wait fails and the first service keeps its route', async () => {
   const out = await applyAndWait('copy', [{ host: 'shop.example' }]);
   assert.equal(out.code, 1, `${out.stdout}${out.stderr}`);
-  assert.match(out.stdout, /services web and copy both have a route for shop\.example\/, which leads to web/);
+  assert.match(out.stdout, worded(/services web and copy both have a route for shop\.example\/, which leads to web/));
   assert.match(out.stderr, /to fix it: .*remove the route/);
 });

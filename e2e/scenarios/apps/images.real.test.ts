@@ -4,10 +4,11 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
-import { demoImages, ensureImages } from '#e2e/harness/images.ts';
+import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { apply, containers, docker, eventually, instances, readStore, rollOut, serviceOf, startScene } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -25,9 +26,16 @@ after(async () => {
   await engine?.stop();
 });
 
-/** Moves the tag, at the registry and on the engine, to one of the demo images. Returns its digest. */
-async function moveTag(to: (typeof demoImages)[number]): Promise<string> {
-  await docker(engine, 'tag', to, image);
+/** Creates a small image, whose containers have this value in VERSION. */
+async function createImage(reference: string, version: string): Promise<void> {
+  const container = (await docker(engine, 'create', benchImage)).trim();
+  await docker(engine, 'commit', '-c', `ENV VERSION=${version}`, container, reference);
+  await docker(engine, 'rm', container);
+}
+
+/** Moves the tag, at the registry and on the engine, to a new image. Returns its digest. */
+async function moveTag(version: string): Promise<string> {
+  await createImage(image, version);
   const pushed = await docker(engine, 'push', image);
   return /digest: (sha256:[0-9a-f]{64})/.exec(pushed)?.[1] ?? assert.fail(pushed);
 }
@@ -46,10 +54,10 @@ async function running(): Promise<string[]> {
 test('a tag that moves during a rollout changes no node: all run the digest that the controller recorded', async () => {
   const web = serviceOf('web', { replicas: 3, mesh_mode: 'none', placement: { max_per_node: 2 } });
   await rollOut(cluster, web);
-  const first = await moveTag(demoImages[0]);
+  const first = await moveTag('1');
   await apply(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });
   await eventually(cluster, 'the first instance of the new revision', async () => (await running()).some((one) => one.includes(first)));
-  const second = await moveTag(demoImages[1]);
+  const second = await moveTag('2');
   assert.notEqual(second, first);
   assert.ok((await running()).filter((one) => one.includes(first)).length < 3, 'the tag moved before the rollout ended');
   await rollOut(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });
@@ -76,10 +84,8 @@ test('a tag that moves during a rollout changes no node: all run the digest that
 /** Pushes an image that no other test has, and that the engine must pull. */
 async function pushOnly(name: string): Promise<string> {
   const reference = image.replace('app:latest', `${name}:1`);
-  const container = (await docker(engine, 'create', demoImages[0])).trim();
-  await docker(engine, 'commit', '-c', `LABEL name=${name}`, container, reference);
+  await createImage(reference, name);
   await docker(engine, 'push', reference);
-  await docker(engine, 'rm', container);
   await docker(engine, 'rmi', reference);
   return reference;
 }
@@ -103,7 +109,7 @@ test('agents remove an image that the cluster no longer needs, and keep an older
   // The oldest image goes first, so the other one was not to be removed.
   await eventually(cluster, 'the removal of the image', async () => !(await exists(gone)));
   assert.equal(await exists(kept), true);
-  const told = /image_removed +removed the image \S+team\/gone\S+ of \d+ MB/;
+  const told = new RegExp(`image_removed +${worded(/removed the image \S+team\/gone\S+ of \d+ MB/).source}`);
   await eventually(cluster, 'the event', async () => told.test((await cluster.ctl(['events'])).stdout));
   assert.equal((await cluster.ctl(['rollout', 'undo', 'updated', '--wait=300s'])).code, 0);
 });
@@ -116,6 +122,7 @@ test('an image that exists on the nodes only runs at once, and an event says wha
   const { records } = await readStore(cluster, 'revisions/local/');
   assert.match([...records.values()].join('\n'), /"image_problem":"the registry localhost /);
   const events = await cluster.ctl(['events', '--for', 'local']);
-  assert.match(events.stdout, /digest_unknown +each node chooses the image for localhost\/demo-app:1 itself/);
+  const sentence = worded(/each node chooses the image for localhost\/demo-app:1 itself/);
+  assert.match(events.stdout, new RegExp(`digest_unknown +${sentence.source}`));
   assert.ok(Date.now() - sinceMs < 60_000);
 });

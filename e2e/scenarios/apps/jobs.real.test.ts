@@ -6,6 +6,7 @@ import type { JobRun, ServiceStatus } from '#model/generated.ts';
 import { scheduledRunId } from '#plan/cluster/jobs/schedule.ts';
 import type { AgentHandle, Cluster, Output } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { processesNaming } from '#e2e/harness/scratch.ts';
 import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import {
   apply,
@@ -111,11 +112,12 @@ for (const driver of drivers) {
 
   test(`${driver}: if a task ends while its agent is stopped, the next agent reports it and does not restart it`, async () => {
     const name = `${driver}-away`;
-    await apply(cluster, jobOf(name, driver, 'echo began; sleep 2; echo ended; exit 5'));
+    const mark = `task of ${cluster.clusterId}`;
+    await apply(cluster, jobOf(name, driver, `echo began; sleep 2; echo ended; exit 5 # ${mark}`));
     const id = await detach(name);
     const agent = await untilRunning(id);
     await agent.program.stop('SIGKILL');
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await eventually(cluster, 'the task to end', () => processesNaming(mark).length === 0);
     agent.start();
     const run = await untilEnded(id);
     assert.deepEqual([run.state, run.exit_code, run.tasks?.[0]?.attempts], ['failed', 5, 1]);

@@ -78,10 +78,11 @@ test('logs prints the last lines, those with a text, and JSON', async () => {
     return stdout.trimEnd().split('\n');
   };
   assert.equal((await lines('counter', '--tail', '3')).length, 6);
-  const [first, second] = await lines(one.instance_id, '--grep', '77', '--tail', '2');
+  // With the space, the text never matches the process id at the start of each line.
+  const [first, second] = await lines(one.instance_id, '--grep', ' 7', '--tail', '2');
   assert.deepEqual((await lines(`counter/${one.instance_id}`, '--tail', '1')).length, 1);
   assert.match((await cluster.ctl(['logs', 'node/nod-1'])).stderr, /there is no node\/nod-1 .*did you mean node-1\?/);
-  assert.match(`${first}\n${second}`, /^\d+ \d*77\d*\n\d+ \d*77\d*$/);
+  assert.match(`${first}\n${second}`, /^\d+ 7\d*\n\d+ 7\d*$/);
   const [text = ''] = await lines(`instance/${one.instance_id}`, '--tail', '1', '-o', 'json');
   const { instance_id, node_id, service } = JSON.parse(text) as Record<string, string>;
   assert.deepEqual([service, instance_id, node_id], ['counter', one.instance_id, one.node_id]);

@@ -5,7 +5,8 @@ import { get } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, commandOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { type Program, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { apply, type Manifest, nodesActive, nodesOf, rollOut, shortTimings } from '#e2e/scenarios/support.ts';
 

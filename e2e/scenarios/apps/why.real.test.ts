@@ -20,6 +20,7 @@ import {
   readyInstances,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 interface Answer {
   wanted: string[];
@@ -162,8 +163,8 @@ test('ctl why reports a service in its desired state, and ctl events lists its h
 
 test('if no node fits, ctl why shows what the nodes lack', async () => {
   const { found } = await obstacle('huge', 'no_node');
-  assert.match(found.why, /none of 3 nodes fits: 3 do not have enough free CPU or memory/);
-  assert.match(found.why, /node-2 has too little room: \d+ of 16000 millicores free, 64000 wanted/);
+  assert.match(found.why, worded(/none of 3 nodes fits: 3 do not have enough free CPU or memory/));
+  assert.match(found.why, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 wanted/));
   await readable('huge', /no_node, for \d+s/, /do: add a larger node/);
   assert.equal((await ctl('delete', 'service', 'huge')).code, 0);
 });
@@ -197,7 +198,7 @@ test('a new container that does not listen never replaces a ready instance', asy
 
 test('ctl why explains an app that listens only on loopback, and an image that needs more capabilities', async () => {
   const { found } = await obstacle('inward', 'probe_failed');
-  assert.match(found.why, /listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/);
+  assert.match(found.why, worded(/listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/));
   await obstacle('giver', 'exited', (one) =>
     /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(one.do),
   );
@@ -206,7 +207,7 @@ test('ctl why explains an app that listens only on loopback, and an image that n
 
 test('if another process uses a port, ctl why names the port and suggests freeing it', async () => {
   const { found } = await obstacle('fixed', 'port_taken');
-  assert.match(found.why, /127\.0\.0\.171:\d+ is in use by another process/);
+  assert.match(found.why, worded(/127\.0\.0\.171:\d+ is in use by another process/));
   await readable('fixed', /port_taken/, /do: free the port/);
   assert.equal((await ctl('delete', 'service', 'fixed')).code, 0);
 });
@@ -248,7 +249,7 @@ test('ctl why shows the progress and the end of a node drain', async () => {
     );
     return undefined;
   });
-  assert.match(done.is.join(), /drained: nothing is left on it/);
+  assert.match(done.is.join(), new RegExp(`drained: ${worded(/nothing is left on it/).source}`));
   await readable('node node-1', /desired +drained/, /drained/);
   await setNode('node-1', { intent: 'cordoned' });
   assert.match((await obstacle('node/node-1', 'cordoned')).found.do, /uncordon node-1/);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
 import { apply, eventually, type Manifest, nodesActive, nodesOf, rollOut, shortTimings, statusOf } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
 
@@ -93,5 +94,5 @@ test('a worker that ends after a second fails its rollout with the reason, and t
   assert.match(applied.stderr, /no such queue/);
   const status = await statusOf(cluster, 'sender');
   assert.deepEqual([status?.rollout?.state, status?.ready, status?.updated], ['failed', 2, 0]);
-  assert.match((await cluster.ctl(['why', 'sender'])).stdout, /the app exited with code 3/);
+  assert.match((await cluster.ctl(['why', 'sender'])).stdout, worded(/the app exited with code 3/));
 });

@@ -4,7 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { commandOf, run } from '#e2e/harness/cluster.ts';
+import { run } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { createScratch, type Program, processesNaming, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 

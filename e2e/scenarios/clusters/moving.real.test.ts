@@ -8,7 +8,8 @@ import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { apply, type Manifest, readRecord, readStore } from '#e2e/scenarios/support.ts';
+import { apply, type Manifest, nodesOf, readRecord, readStore } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let embedded: RunningEtcd;
 let etcd: RunningEtcd;
@@ -17,6 +18,7 @@ let cluster: Cluster;
 before(async () => {
   [embedded, etcd] = await Promise.all([startStore({}, 'chainfire'), startStore()]);
   cluster = await startCluster({ name: 'moving', nodes: 1, endpoints: embedded.endpoints, firstHost: 231, caddy: false });
+  await apply(cluster, ...nodesOf(cluster));
 });
 
 after(async () => {
@@ -40,7 +42,7 @@ async function ctl(endpoints: readonly string[], ...args: string[]): Promise<str
 /** The instance of a service, and the process that answers its requests. */
 async function lifeOf(endpoints: readonly string[], service: string): Promise<string> {
   const [instance] = await waitReady({ clusterId: cluster.clusterId, endpoints }, service, 1, 90_000);
-  const pid = await (await fetch(`http://127.0.0.1:${instance?.port}/`)).text();
+  const pid = await (await fetch(`http://${cluster.agents[0]?.ip}:${instance?.port}/`)).text();
   return `${instance?.instance_id}: ${pid}`;
 }
 
@@ -134,7 +136,7 @@ test('if a backup is restored without a new epoch, no program trusts the store a
   await waitFor('the change to be marked', async () => (await marked()) !== before);
   const web = await lifeOf(endpoints, 'web');
   const [later] = await waitReady(place, 'later', 1);
-  const answer = async (): Promise<string> => (await fetch(`http://127.0.0.1:${later?.port}/`)).text();
+  const answer = async (): Promise<string> => (await fetch(`http://${cluster.agents[0]?.ip}:${later?.port}/`)).text();
   const pid = await answer();
   const { revision } = await readStore(place, '');
   await etcd.kill();
@@ -150,7 +152,7 @@ test('if a backup is restored without a new epoch, no program trusts the store a
     status: () => ctl(endpoints, 'status'),
     why: () => ctl(endpoints, 'why', 'web'),
   };
-  const refusal = /restored from an older state: .*raise epoch above (\d+)/s;
+  const refusal = new RegExp(`${worded(/restored from an older state: /).source}.*raise epoch above (\\d+)`, 's');
   for (const [program, read] of Object.entries(reports)) await waitFor(`${program} to refuse it`, async () => refusal.exec(await read()));
   assert.equal(await readRecord(place, 'services/later'), undefined);
   assert.equal(await answer(), pid);

@@ -9,12 +9,14 @@ import { damages } from '#e2e/harness/damage.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
 import { pidsOf } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, readRecord, serviceOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, eventually, nodesOf, readRecord, serviceOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'damaged', nodes: 1, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'damaged', nodes: 1, firstHost: 71, caddy: false, timings: shortTimings });
+  await apply(cluster, ...nodesOf(cluster));
 });
 after(() => cluster?.stop());
 
@@ -53,7 +55,7 @@ for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
     await waitReady(cluster, `before-${at}`, 1);
     assert.deepEqual(await pidsOfApp(`before-${at}`), pids, 'it still runs');
     const told = await eventually(cluster, 'the event', () => readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'));
-    assert.match(String(told['message']), /kept as/);
+    assert.match(String(told['message']), worded(/kept as/));
     assert.ok(agent.program.running());
   });
 }

@@ -20,6 +20,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { worded } from '#e2e/scenarios/wording.ts';
 
 const mebibyte = 1024 * 1024;
 const largeImage = 'localhost/large:1';
@@ -32,7 +33,7 @@ let image: string;
 before(async () => {
   engine = await ensureDocker();
   await ensureBenchImage(engine);
-  small = await startPrivateDocker({ diskBytes: 64 * mebibyte });
+  small = await startPrivateDocker({ diskBytes: 24 * mebibyte });
   await ensureBenchImage(small);
   ({ cluster } = await startScene(engine, {
     name: 'disk',
@@ -48,7 +49,7 @@ before(async () => {
   mkdirSync(context);
   writeFileSync(join(context, 'Dockerfile'), `FROM ${benchImage}\nCOPY ballast /\n`);
   // Random data does not compress.
-  writeFileSync(join(context, 'ballast'), randomBytes(96 * mebibyte));
+  writeFileSync(join(context, 'ballast'), randomBytes(32 * mebibyte));
   await docker(engine, 'build', '-q', '-t', largeImage, context);
   image = await serveImage(cluster.scratch, engine, largeImage);
   await docker(engine, 'rmi', largeImage);
@@ -88,7 +89,7 @@ test('if a pull fills the disk, running apps continue, and the node gets no new 
   await readyInstances(cluster, 'meanwhile', 2);
   assert.deepEqual((await onNode2()).sort(), ['before', 'large'], 'the node with the full disk gets no new instance');
   const why = await cluster.ctl(['why', 'service/large']);
-  assert.match(why.stdout, /no space left on device/);
+  assert.match(why.stdout, worded(/no space left on device/));
   assert.match(why.stdout, /free disk space on the node/);
   assert.ok(cluster.agents[1]?.program.running(), 'its agent lives');
   await readyInstances(cluster, 'before', 2);

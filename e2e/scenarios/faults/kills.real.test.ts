@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type Cluster, logLines, run, startSecondAgent } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
@@ -125,7 +126,9 @@ test('while dockerd is down, a container resolves names and calls services', asy
   /** Status of a call by the container of `front`, or its error. */
   const fromFront = async (url: string): Promise<string> => {
     const script = `fetch('${url}').then((a) => console.log(a.status), (e) => console.log(e.cause?.code ?? e.message))`;
-    return (await run('nsenter', ['--target', pid, '--mount', '--net', '/node', '-e', script])).stdout.trim();
+    // The options may name files that the container lacks.
+    const env = { NODE_OPTIONS: '' };
+    return (await run('nsenter', ['--target', pid, '--mount', '--net', '/node', '-e', script], { env })).stdout.trim();
   };
   await eventually(cluster, 'a call by name', async () => (await fromFront('http://back/healthz')) === '200');
   await engine.kill();
@@ -142,7 +145,7 @@ test('a second agent with the id of a running node exits with code 4 and names b
   await scene.changesNothing(async () => {
     const agent = first(cluster.agents);
     const second = await startSecondAgent(cluster, agent);
-    const outcome = await Promise.race([second.exited, new Promise((resolve) => setTimeout(resolve, 30_000, 'still running'))]);
+    const outcome = await Promise.race([second.exited, pause(30_000, 'still running', { ref: false })]);
     if (second.running()) await endOf(second, 'SIGKILL');
     assert.equal(outcome, 4, second.log());
     const living = await readRecord<{ agent_uid: string }>(cluster, `liveness/${agent.nodeId}`);

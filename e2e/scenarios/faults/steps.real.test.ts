@@ -1,6 +1,7 @@
 // Kills an agent immediately after each kind of action: the unfinished work must converge, without an effect on anything else.
 import assert from 'node:assert/strict';
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, statSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readSync, statSync, watch, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { NodeActionKind } from '#plan/node/snapshot.ts';
@@ -100,17 +101,18 @@ function addedTo(file: string, from: number): string {
   }
 }
 
-/** Resolves when the agent's log, after `from` bytes, reports a finished action of this kind. */
+/** Resolves as soon as the agent's log, after `from` bytes, reports a finished action of this kind. */
 async function doneOf(agent: AgentHandle, from: number, kind: NodeActionKind, about: string): Promise<void> {
-  const deadline = performance.now() + patienceMs;
-  while (performance.now() < deadline) {
-    const found = addedTo(agent.program.logFile, from)
-      .split('\n')
-      .some((line) => line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about));
-    if (found) return;
-    await new Promise((resolve) => setTimeout(resolve, 2));
+  const { logFile } = agent.program;
+  const isDone = (line: string): boolean => line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about);
+  const [watcher, signal] = [watch(logFile), AbortSignal.timeout(patienceMs)];
+  try {
+    while (!addedTo(logFile, from).split('\n').some(isDone)) await once(watcher, 'change', { signal });
+  } catch (cause) {
+    throw new Error(`${agent.nodeId} did not finish ${kind} of ${about}: ${agent.program.log().slice(-3000)}`, { cause });
+  } finally {
+    watcher.close();
   }
-  throw new Error(`${agent.nodeId} never got ${kind} of ${about} done: ${agent.program.log().slice(-3000)}`);
 }
 
 const killed = new Set<NodeActionKind>();

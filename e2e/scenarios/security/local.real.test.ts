@@ -163,7 +163,9 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
 
 /** Runs a script in the container of `front`. */
 async function inFront(script: string): Promise<string> {
-  const { stdout } = await promisify(execFile)('nsenter', ['--target', front, '--mount', '--net', '/node', '-e', script]);
+  // The options may name files that the container lacks.
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  const { stdout } = await promisify(execFile)('nsenter', ['--target', front, '--mount', '--net', '/node', '-e', script], { env });
   return stdout.trim();
 }
 

@@ -211,7 +211,8 @@ test('a node that reports labels and roles gets none, and no instance that needs
 });
 
 test('an image digest that a node reports reaches no other node', async () => {
-  const digest = `web@sha256:${'bad0'.repeat(16)}`;
+  const hash = 'bad0'.repeat(16);
+  const digest = `web@sha256:${hash}`;
   await reportInstance('web', web.instance_id, { image_digest: digest });
   const reported = () => read<ServiceInstance>(`instances/web/${web.instance_id}`);
   await eventually(cluster, 'the report to be copied', async () => (await reported())?.image_digest === digest);
@@ -222,7 +223,7 @@ test('an image digest that a node reports reaches no other node', async () => {
   });
   const records = [...(await list('assignments/')), ...(await list('revisions/')), ...onOther];
   assert.ok(records.length > 4);
-  assert.ok(!JSON.stringify(records).includes('bad0'));
+  assert.ok(!JSON.stringify(records).includes(hash));
 });
 
 test('a node that reports the end of an instance elsewhere changes nothing', async () => {

@@ -192,8 +192,10 @@ test('without the store, a restarted sidecar still refuses revoked certificates 
     'calls to be answered again',
     async () => held(node(1), 't').fingerprint !== stolen.fingerprint && (await callT()) === 200,
   );
-  // The sidecar saves its state a moment later.
-  await new Promise((resolve) => setTimeout(resolve, 1500));
+  const saved = join(node(0).dataDir, 'mesh/state', cluster.clusterId);
+  await eventually(cluster, 'the sidecar to save the revocation', () =>
+    readdirSync(saved).some((name) => name.endsWith('.json') && readFileSync(join(saved, name), 'utf8').includes(stolen.fingerprint)),
+  );
   await cluster.etcd.kill();
   const sidecar = first(pidsOf(node(0), 'mesh-agent'));
   process.kill(sidecar, 'SIGKILL');

@@ -7,7 +7,8 @@ import { after, before, test } from 'node:test';
 import type { Store } from '#runtime/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { type AgentHandle, type Cluster, commandOf, startCluster } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
 import { freePort, patienceMs, type Program, startProgram } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {

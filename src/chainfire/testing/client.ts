@@ -71,7 +71,7 @@ export class Client {
       parts.push(bytes);
       held += bytes.length;
       while (held >= needed) {
-        const all = Buffer.concat(parts);
+        const all = parts.length === 1 && parts[0] ? parts[0] : Buffer.concat(parts);
         parts = [all];
         needed = 5 + all.readUInt32BE(1);
         if (held < needed) return;

@@ -1,5 +1,6 @@
 // The servers that the same tests run against.
 import { join } from 'node:path';
+import { programFile } from '#e2e/harness/programs.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { silentLog } from '#runtime/log.ts';
@@ -44,7 +45,7 @@ export async function startChainfire(
   };
 }
 
-export const mainFile = join(import.meta.dirname, '../main.ts');
+export const mainFile = programFile('chainfire');
 
 /** Starts Chainfire as a process, with its data in `data` of that directory. */
 export function startChainfireProgram(scratch: Scratch, url: string): Program {

@@ -4,13 +4,14 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { programFile } from '#e2e/harness/programs.ts';
 import { startStore } from '#e2e/harness/servers/etcd.ts';
 import { keyOf } from '#model/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { scripts } from '#cli/commands/completion/scripts.ts';
 
 /** The built program: completion runs it for each tab, and it starts much faster than its sources. */
-const ctl = new URL('../../../dist/photoncloud-ctl', import.meta.url).pathname;
+const ctl = programFile('ctl');
 const prompt = 'READY>';
 
 /** How to start a shell, and its first line: it sets the prompt and loads the completion script. */
@@ -99,7 +100,11 @@ async function typeInto(shell: string, dir: string, env: Record<string, string>,
   const program = `#!/bin/sh\n[ "$1" = __complete ] && exec '${process.execPath}' '${ctl}' "$@"\nprintf '%s\\n' "$@" = >>'${ran}'\n`;
   writeFileSync(join(bin, 'photoncloud-ctl'), program, { mode: 0o755 });
   const path = `${bin}:${process.env['PATH']}`;
-  const child = spawn(command[0] ?? '', command.slice(1), { cwd: dir, env: { TERM: 'xterm', HOME: dir, ...env, PATH: path } });
+  const { NODE_COMPILE_CACHE } = process.env;
+  const child = spawn(command[0] ?? '', command.slice(1), {
+    cwd: dir,
+    env: { TERM: 'xterm', HOME: dir, ...env, PATH: path, NODE_COMPILE_CACHE },
+  });
   let printed = '';
   const waiting = [start(script), ...lines, 'exit'].map((line) => `${line}\n`);
   const next = (): void => void child.stdin.write(waiting.shift() ?? '');

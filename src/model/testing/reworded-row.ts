@@ -21,6 +21,9 @@ const words = [
 ];
 const count = 6;
 
+/** Matches each sentence that `row` returns. */
+export const rewordedSentence = new RegExp(`(?:(?:${words.join('|')})\\s*){${count}}`);
+
 export function row<const S extends Shape>(shape: S, sentence: (details: Details<S>) => string): Row<S> {
   const seed = String(sentence);
   return {

@@ -1,12 +1,12 @@
-// Prepares what all tests on real parts share: the built programs, and one Docker engine with its images.
-// Each test file runs in its own process and finds the engine through DOCKER_HOST. A file that runs alone starts its own engine.
+// Prepares what all tests share: the built programs and, for tests on real parts, one Docker engine with its images.
+// Each test file finds the engine through DOCKER_HOST. A file that runs alone starts its own engine.
 // REWORD=1 replaces all texts of reasons by random words, in the programs and in the tests, to prove that no program parses them.
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 import { buildPrograms } from '#build.ts';
-import { type DockerEngineHandle, ensureDocker } from './harness/servers/dockerd.ts';
-import { isReworded, programDir } from './harness/cluster.ts';
-import { ensureImages } from './harness/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { isReworded, programDir } from '#e2e/harness/programs.ts';
+import { ensureImages } from '#e2e/harness/images.ts';
 
 let engine: DockerEngineHandle | undefined;
 
@@ -21,12 +21,15 @@ const rewordReasons: Plugin = {
   },
 };
 
-export async function globalSetup(): Promise<void> {
+export async function globalSetup(hasRealParts: boolean): Promise<void> {
   await buildPrograms(programDir, undefined, isReworded ? [rewordReasons] : []);
+  if (isReworded) process.env['NODE_OPTIONS'] = `--import=${import.meta.resolve('#model/testing/reword-reasons.ts')}`;
+  if (!hasRealParts) return;
+  // Dozens of etcd and Docker processes share the processors: their idle threads would spin.
+  process.env['GOMAXPROCS'] = '1';
   engine = await ensureDocker();
   await ensureImages(engine);
   process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
-  if (isReworded) process.env['NODE_OPTIONS'] = `--import=${import.meta.resolve('#model/testing/reword-reasons.ts')}`;
 }
 
 export async function globalTeardown(): Promise<void> {

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { type Group, groupsOf, longest, nextGroup, shared } from './groups.ts';
+
+const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
+const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
+
+test('unit tests of a folder share a process', () => {
+  const files = ['agent/a.test.ts', 'agent/state/b.test.ts'];
+  assert.deepEqual(filesOf(...files), [files]);
+});
+
+for (const files of [
+  ['agent/a.real.test.ts', 'agent/b.real.test.ts'],
+  ['agent/a.test.ts', 'agent/hiding.test.ts'],
+  ['e2e/scenarios/a.test.ts', 'e2e/scenarios/b.test.ts'],
+  ['controller/takeover.test.ts', 'controller/a.test.ts'],
+]) {
+  test(`${files.join(' and ')} each get a process`, () => {
+    assert.deepEqual(filesOf(...files), [files.slice(0, 1), files.slice(1)]);
+  });
+}
+
+test('all files and folders that the runner names exist', () => {
+  const missing = [...longest, ...shared].filter((path) => !existsSync(join(import.meta.dirname, '../..', path)));
+  assert.deepEqual(missing, []);
+});
+
+const clusters = (count: number): Group[] => group(...Array.from({ length: count }, (_, at) => `e2e/scenarios/${at}.test.ts`));
+
+for (const [running, isIdle, expected] of [
+  [0, false, 'e2e/scenarios/next.test.ts'],
+  [3, false, undefined],
+  [3, true, 'e2e/scenarios/next.test.ts'],
+  [4, true, 'agent/'],
+  [8, true, undefined],
+] as const) {
+  test(`beside ${running} clusters on two ${isIdle ? 'idle' : 'busy'} processors, ${expected ?? 'nothing'} starts`, () => {
+    const waiting = group('agent/a.test.ts', 'e2e/scenarios/next.test.ts');
+    assert.equal(nextGroup(waiting, clusters(running), { processors: 2, isIdle })?.name, expected);
+  });
+}

@@ -369,6 +369,21 @@ describe('docker', () => {
     }
   });
 
+  it('the data in a volume that the image declares survives the removal of its container', async () => {
+    const engine = engineOf('node-1');
+    const template = await docker.createContainer({ Image: benchImage, Cmd: ['/busybox', 'true'] });
+    await template.commit({ repo: 'localhost/with-volume', tag: '1', changes: 'VOLUME /data' });
+    await template.remove();
+    await withNetwork(engine, async ({ name: network }) => {
+      const id = await engine.create({ ...(await specOf('node-1', 'with-volume', 'localhost/with-volume:1')), network });
+      const [volume] = (await docker.getContainer(id).inspect()).Mounts;
+      const file = join(volume?.Source ?? assert.fail('the container has no volume'), 'table');
+      await writeFile(file, 'rows');
+      await engine.remove(id);
+      assert.deepEqual([await engine.list(), readFileSync(file, 'utf8')], [[], 'rows']);
+    });
+  });
+
   it('explains why an image or a command is missing', async () => {
     const engine = engineOf('node-1');
     await assert.rejects(engine.ensureImage('127.0.0.1:1/none/such:1', signal), (error: PhotonError) => {

@@ -381,7 +381,8 @@ class DockerEngine implements Engine {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
     try {
-      await this.#work.getContainer(id).remove({ force: true, v: true });
+      // Without `v`: volumes that the image declares may have the app's data.
+      await this.#work.getContainer(id).remove({ force: true });
     } catch (error) {
       const status = statusOf(error);
       if (status !== 404 && status !== 409) throw engineError(error, `remove container ${id.slice(0, 12)}`);

@@ -9,7 +9,15 @@ import { parseServiceRange } from '#model/service-range.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
 import type { PacketFilter } from '#runtime/ports.ts';
 import { diskFiles } from '#runtime/system/files.ts';
-import { addLocalRange, applyRules, listTable, removeLocalRange, removeTable, watchTable } from '#runtime/system/packet-filter.ts';
+import {
+  addLocalRange,
+  applyRules,
+  expectedTable,
+  listTable,
+  removeLocalRange,
+  removeTable,
+  watchTable,
+} from '#runtime/system/packet-filter.ts';
 import { systemClock } from '#runtime/time/clock.ts';
 import { isOwnAddress } from '#agent/docker/networks.ts';
 import { conflictWith } from './conflict.ts';
@@ -23,7 +31,7 @@ export function createPacketFilter(table: string): PacketFilter {
 class NftTable implements PacketFilter {
   readonly #table: string;
   #written: FilterView['written'];
-  /** The table after the last write. No write waits for it, because containers start after the write. */
+  /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
   constructor(table: string) {
@@ -46,7 +54,10 @@ class NftTable implements PacketFilter {
     const former = this.#written?.range;
     await applyRules(rules);
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
-    this.#listing = listTable(this.#table).catch(() => undefined);
+    // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
+    this.#listing = expectedTable(this.#table, rules)
+      .catch(() => listTable(this.#table))
+      .catch(() => undefined);
     this.#written = { rules, ...(range !== undefined && { range }) };
     if (former !== undefined && former !== range) await removeLocalRange(former, this.#table);
   }

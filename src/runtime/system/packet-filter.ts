@@ -16,10 +16,14 @@ const noRoute = /No such process/;
 const reportEveryMs = 1000;
 
 interface Listed {
-  nftables: { set?: { elem?: unknown[] }; table?: { name: string } }[];
+  nftables: { table?: { name: string } }[];
 }
 
-async function run(name: 'nft' | 'ip', args: readonly string[], input?: string): Promise<{ out: string; error: string | undefined }> {
+async function run(
+  name: 'nft' | 'ip' | 'unshare',
+  args: readonly string[],
+  input?: string,
+): Promise<{ out: string; error: string | undefined }> {
   const { status, out, error } = await runTool(name, args, input);
   return { out, error: status === 0 ? undefined : error };
 }
@@ -31,14 +35,32 @@ function failure(tool: string, text: string): PhotonError {
   return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
 }
 
-/** The table as the kernel lists it; undefined if it does not exist. The order of elements means nothing. */
+/** The table as the kernel lists it; undefined if it does not exist. The same rules always give the same text. */
 export async function listTable(table: string): Promise<string | undefined> {
   const { out, error } = await run('nft', ['-j', 'list', 'table', 'inet', table]);
   if (error !== undefined && noTable.test(error)) return undefined;
   if (error !== undefined) throw failure('nft', error);
-  const listed = JSON.parse(out) as Listed;
-  for (const { set } of listed.nftables) set?.elem?.sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
-  return JSON.stringify(listed);
+  return normalized(out);
+}
+
+/**
+ * What `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
+ * @throws PhotonError `filter_failed`, also if this process may not create a namespace.
+ */
+export async function expectedTable(table: string, script: string): Promise<string> {
+  // `nft --echo` would need no namespace, but nft 1.0.6 prints garbage for sets of concatenated intervals.
+  const { out, error } = await run('unshare', ['--net', 'sh', '-c', 'nft -f - && exec nft -j list table inet "$0"', table], script);
+  if (error !== undefined) throw failure('nft', error);
+  return normalized(out);
+}
+
+/** Without what differs between two writes of the same rules: handles, and the order of elements. */
+function normalized(listing: string): string {
+  const normalize = (key: string, value: unknown): unknown => {
+    if (key === 'handle') return undefined;
+    return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
+  };
+  return JSON.stringify(JSON.parse(listing, normalize));
 }
 
 /** Runs a script for `nft -f` in one transaction. */

@@ -3,7 +3,8 @@
 import type { PacketFilter, Random } from '#runtime/ports.ts';
 import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
 
-const range = { first: 15_001, count: 999 };
+/** Once the agent has chosen one of these ports, its packet filter drops other connections to it, even while no sidecar listens there. */
+export const namesPortRange = { first: 15_001, count: 999 };
 
 export interface SidecarState {
   process: string;
@@ -56,11 +57,11 @@ export class NamesPorts {
   /** Begins at a random port, as several agents on one machine may choose at the same time. */
   async #freePort(preferred: number | undefined, used: ReadonlySet<number>, isFree: PacketFilter['isFree']): Promise<number> {
     if (preferred !== undefined && (await isFree(preferred))) return preferred;
-    const start = Math.floor(this.#random.next() * range.count);
-    for (let step = 0; step < range.count; step++) {
-      const port = range.first + ((start + step) % range.count);
+    const start = Math.floor(this.#random.next() * namesPortRange.count);
+    for (let step = 0; step < namesPortRange.count; step++) {
+      const port = namesPortRange.first + ((start + step) % namesPortRange.count);
       if (!used.has(port) && (await isFree(port))) return port;
     }
-    return range.first;
+    return namesPortRange.first;
   }
 }

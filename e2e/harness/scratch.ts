@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto';
 import { cpSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
+import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
 import { removeNoted } from './containers.ts';
 import { endProcesses, noteStarted, ownDirectory, processesOf } from './owned.ts';
 import { removeTables } from './packet-filter.ts';
@@ -161,8 +162,10 @@ export function startProgram(scratch: Scratch, spec: ProgramSpec): Program {
   };
 }
 
-const blocks = 100;
+const firstPort = 10_000;
 const portsInBlock = 100;
+/** The blocks end below the ports that the packet filter of another test's agent may close. */
+const blocks = Math.floor((namesPortRange.first - firstPort) / portsInBlock);
 let block: Promise<number> | undefined;
 let given = 0;
 
@@ -179,7 +182,7 @@ async function takeBlock(): Promise<number> {
     holder.unref();
     return number;
   }
-  throw new Error('every block of ports from 10000 to 19999 is in use by another process');
+  throw new Error(`all ${blocks} blocks of ports from ${firstPort} on are in use by other processes`);
 }
 
 /**
@@ -187,7 +190,7 @@ async function takeBlock(): Promise<number> {
  * connections and below the clusters' own ports.
  */
 export async function freePort(address = '127.0.0.1'): Promise<number> {
-  const first = 10_000 + (await (block ??= takeBlock())) * portsInBlock;
+  const first = firstPort + (await (block ??= takeBlock())) * portsInBlock;
   for (let attempt = 0; attempt < portsInBlock; attempt++) {
     const port = first + (given++ % portsInBlock);
     if (await canListen(address, port)) return port;

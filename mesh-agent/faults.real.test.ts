@@ -1,8 +1,7 @@
 // Random exceptions in the data path, under load: each ends at most the requests that its code serves (one request, or all requests of a
-// connection), and nothing leaks. FAULTS_S=60 is the long form, FAULTS_SEED=N repeats the random choices of a run, FAULTS_ROWS=http1,tcp
+// connection), and nothing leaks. FAULTS_S=60 is the long form, SEED=N repeats the random choices of a run, FAULTS_ROWS=http1,tcp
 // selects protocols.
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { Agent, createServer as createHttp1, request as requestHttp1 } from 'node:http';
 import { type ClientHttp2Session, connect as connectHttp2, createServer as createHttp2 } from 'node:http2';
@@ -11,6 +10,7 @@ import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { WebSocket, WebSocketServer } from 'ws';
+import { seed } from '#model/testing/seed.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { Service } from '#model/generated.ts';
@@ -20,7 +20,6 @@ import { Mesh } from './testing/fixture.ts';
 import { ask, Program } from './testing/program.ts';
 
 const forMs = 1000 * Number(process.env['FAULTS_S'] ?? 6);
-const seed = Number(process.env['FAULTS_SEED'] ?? randomInt(1_000_000));
 const timeoutMs = 2000;
 /** A longer call counts as hanging; generous, as the machine may be busy. */
 const hungMs = timeoutMs * 5;
@@ -234,7 +233,6 @@ async function untilQuiet(names: readonly string[]): Promise<void> {
 }
 
 test('an exception ends at most the request that it concerns', async (t: TestContext) => {
-  t.diagnostic(`FAULTS_SEED=${seed}`);
   const { pid } = program;
   const wanted = process.env['FAULTS_ROWS']?.split(',');
   const rows = Object.entries(protocols).filter(([name]) => wanted?.includes(name) ?? true);

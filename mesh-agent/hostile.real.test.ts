@@ -1,12 +1,12 @@
 // Hostile input on every port of the real program: other callers are served, memory and descriptors stay limited, and the program survives.
-// `make fuzz-mesh` runs it for ten minutes. FUZZ_SEED repeats a run: its value is printed.
+// `make soak-mesh` runs it for ten minutes, with a new seed.
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { after, before, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
+import { seed } from '#model/testing/seed.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { seededRandom } from '#runtime/random.ts';
@@ -15,7 +15,6 @@ import { attacks, type Doors, open } from './testing/hostile.ts';
 import { Neighbours } from './testing/neighbours.ts';
 import { ask, Program } from './testing/program.ts';
 
-const seed = Number(process.env['FUZZ_SEED'] ?? randomInt(1_000_000_000));
 const seconds = Number(process.env['FUZZ_S'] ?? 4);
 /** An idle process has 120 MB; thousands of simultaneous streams and uncollected garbage make the rest. */
 const mostBytes = 600 * 1024 * 1024;
@@ -103,7 +102,7 @@ async function unharmed(): Promise<void> {
   assert.ok(program.memoryBytes() < mostBytes, `${program.memoryBytes()} bytes`);
 }
 
-describe(`hostile input, FUZZ_SEED=${seed}`, () => {
+describe('hostile input', () => {
   for (const [at, [name, attack]] of Object.entries(attacks).entries()) {
     it(name, async () => {
       const random = seededRandom(seed + at);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createServer, type IncomingMessage } from 'node:http';
 import { Duplex } from 'node:stream';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { BadMessage, Fields, passedTrailers } from './headers.ts';
 import { type Framing, readAnswerHead, readRequestHead } from './message-head.ts';
 import { MessageReader, type MessageSink } from './parser.ts';

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type DecodedPacket, decode, type OptAnswer, type RecordType, TRUNCATED_RESPONSE } from 'dns-packet';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { rcodeOf, withId } from './dns-message.ts';

@@ -1,7 +1,7 @@
 // Sends the same random requests to etcd and to Chainfire and compares the responses.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { silentLog } from '#runtime/log.ts';

@@ -1,8 +1,9 @@
 // Clients that violate the protocol or send too much: the server continues, its memory is limited, and other clients are not affected.
-// FUZZ_S sets how long random input is sent; FUZZ_SEED repeats a run.
+// FUZZ_S sets how long random input is sent.
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
+import { seed } from '#model/testing/seed.ts';
 import { createScratch, freePort, type Program, type Scratch } from '#e2e/harness/scratch.ts';
 import { readFileSync } from 'node:fs';
 import { Client } from './testing/client.ts';
@@ -12,7 +13,6 @@ import { headerBlock } from '#http2/hpack.ts';
 import * as wire from './wire/etcd.ts';
 
 const fuzzS = Number(process.env['FUZZ_S'] ?? 3);
-const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000);
 
 let scratch: Scratch;
 let program: Program;
@@ -62,8 +62,7 @@ function numbers(from: number): () => number {
   };
 }
 
-test(`random bytes and invalid frames for ${fuzzS} s`, async (t) => {
-  t.diagnostic(`FUZZ_SEED=${seed}`);
+test(`random bytes and invalid frames for ${fuzzS} s`, async () => {
   const next = numbers(seed);
   const below = (most: number): number => Math.floor(next() * most);
   const noise = (length: number): Buffer => Buffer.from(Array.from({ length }, () => below(256)));

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { seed } from '#model/testing/seed.ts';
+import { seededRandom } from '#runtime/random.ts';
 import { createScratch, freePort, type Program, type Scratch } from '#e2e/harness/scratch.ts';
 import type { Client } from './testing/client.ts';
 import { answering, startChainfireProgram } from './testing/subjects.ts';
@@ -57,10 +59,11 @@ async function write(to: Client, writer: number, round: number): Promise<Written
 
 test(`after ${kills} kills no acknowledged write is missing`, async () => {
   const acknowledged = new Map<number, Written>();
+  const random = seededRandom(seed);
   for (let round = 0; round < kills; round++) {
     const to = await start();
     const writing = Array.from({ length: writers }, (_, writer) => write(to, writer, round));
-    await new Promise((resolve) => setTimeout(resolve, 100 + Math.random() * 400));
+    await new Promise((resolve) => setTimeout(resolve, 100 + random.next() * 400));
     await program?.stop('SIGKILL');
     for (const one of (await Promise.all(writing)).flat()) {
       assert.ok(!acknowledged.has(one.revision), `two writes got revision ${one.revision}`);

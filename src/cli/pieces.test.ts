@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { parse } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import type { Event, ServiceInstance, ServiceStatus } from '#model/generated.ts';

@@ -1,7 +1,7 @@
 // Header blocks: the examples of RFC 7541, and random fields from writer to reader.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { Field } from './field.ts';
 import { Http2Error } from './frames.ts';
 import { HeaderReader, HeaderWriter } from './hpack.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { runOf, updateOf } from './defaults.ts';
 import { canonicalJson, revisionOf, sha256Hex } from './digest.ts';
 import type { Service } from './generated.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { isIp, isUnspecified, senderOf } from './address.ts';
 import { parseConstraint, satisfies } from './constraints.ts';
 import { nearest } from './validation/did-you-mean.ts';

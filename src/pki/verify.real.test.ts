@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { after, describe, test } from 'node:test';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { OpensslWorkshop, type Pair } from '#e2e/harness/openssl.ts';
 import { caExtensions, id, leafOf, shown, svid, vectors } from '#e2e/harness/certificate-cases.ts';
 import { createAuthorities } from './ca/authority.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { SimulatedClock } from '#runtime/time/clock.ts';
 import type { Guard, Operation } from '#runtime/ports.ts';
 import { PhotonError } from '#model/errors.ts';

@@ -1,7 +1,7 @@
 // Compares reads of the history at old revisions with a model that keeps all of them.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { encoded } from '#chainfire/wire/codec.ts';
 import { KeyValue, RangeRequest } from '#chainfire/wire/etcd.ts';

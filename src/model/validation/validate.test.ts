@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { appAddrOf, extraPortsOf, healthOf, portRangeOf, resolveRun, timingsOf, trafficOf, updateOf } from '#model/defaults.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Run, Service } from '#model/generated.ts';

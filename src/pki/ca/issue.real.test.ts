@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { after, describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { createAuthorities } from './authority.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';

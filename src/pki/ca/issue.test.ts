@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { createAuthorities } from './authority.ts';
 import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { issueLeaf, issueServerCertificate } from './issue.ts';

@@ -1,5 +1,5 @@
 // What a leaf certificate is issued for, at random.
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 
 const dayMs = 86_400_000;
 const label = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { createCsr, maxCsrBytes, readCsr } from './csr.ts';
 import * as der from './der.ts';
 import { oids } from './extensions.ts';

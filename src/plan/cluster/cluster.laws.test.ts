@@ -2,7 +2,7 @@
 // that are applied only in part and in any order.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { replicasOf, updateOf } from '#model/defaults.ts';
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import type { ClusterAction } from './state/actions.ts';

@@ -2,7 +2,7 @@
 // are not given to other instances.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { replicasOf, updateOf } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from './testing/model-cluster.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { type Conversion, convertCompose, type ComposeInput } from './convert.ts';
 import { splitWords } from './command-line.ts';
 import { describeFinding } from './file/findings.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { LineSplitter, longestLine } from './lines.ts';
 
 test('the lines are the same however the output is cut into pieces', () => {

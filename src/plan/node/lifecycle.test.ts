@@ -2,7 +2,7 @@
 import { localInstancesOf } from './local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { reasonFields, reasonOf, sentenceOf } from '#model/reasons.ts';
 import type { Assignment } from '#model/generated.ts';
 import { crashBackoff } from '#plan/shared/backoff.ts';

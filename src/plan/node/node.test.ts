@@ -1,7 +1,7 @@
 import { localInstancesOf } from './local-instances.ts';
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { reasonOf } from '#model/reasons.ts';
 import type { Assignment, Run } from '#model/generated.ts';
 import { wantedServer } from './caddy.ts';

@@ -1,7 +1,7 @@
 import { localInstancesOf } from './local-instances.ts';
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { MTLSPolicy } from '#model/generated.ts';
 import { type Access, type AccessQuery, accessOf, describeAccess, meshAccessOf } from './access-policy.ts';
 import { accessQueries, firstPolicy, isOpen } from './testing/policies.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';

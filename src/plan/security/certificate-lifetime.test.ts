@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { timestamp } from '#model/time.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { JoinToken, WaitingMachine } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { actionBackoff, afterFailure, type Backoff, crashBackoff, imageBackoff, pauseMs, portBackoff, processBackoff } from './backoff.ts';
 
 const rules = [actionBackoff, crashBackoff, imageBackoff, portBackoff, processBackoff];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { PhotonError } from '#model/errors.ts';
 import { SimulatedClock, systemClock } from './clock.ts';
 

@@ -2,7 +2,7 @@
 // start or finish rotations, and leaders that fail at any moment.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { CertificateAuthorities, CertificateBinding } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { type AuthorityRecord, isRotating, rootIdOf, signingCa, trustedRoots, withGeneration } from '#plan/security/ca-record.ts';

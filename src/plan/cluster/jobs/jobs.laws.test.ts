@@ -2,7 +2,7 @@
 // only some actions of a plan.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { JobRun, Service, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';

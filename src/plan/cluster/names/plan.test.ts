@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { numberOfAddress } from '#model/address.ts';
 import type { ServiceAddress } from '#model/generated.ts';
 import { parseServiceRange, type ServiceRange } from '#model/service-range.ts';

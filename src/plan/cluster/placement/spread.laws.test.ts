@@ -1,7 +1,7 @@
 // Replicas stay spread over the nodes, whatever changes in their service.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 

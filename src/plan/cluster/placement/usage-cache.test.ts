@@ -1,7 +1,7 @@
 // The usage that one plan keeps for the next. ModelCluster.plan() itself compares each plan with one without a cache.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
 function withWeb(replicas = 3): ModelCluster {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { Node, Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 

@@ -1,7 +1,7 @@
 // The law of trust: whatever a node writes, it changes nothing but itself.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import { reportedKeyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { JobRun, Service } from '#model/generated.ts';
 import { cycleOf } from './dependencies.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';

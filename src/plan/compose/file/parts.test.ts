@@ -1,7 +1,7 @@
 // Variables, env files, YAML and merging, each rule with an example.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import { parseEnvFile } from './env-file.ts';
 import { collectFindings } from './findings.ts';
 import { interpolate, type Interpolation } from './interpolate.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'smol-toml';
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { Assignment } from '#model/generated.ts';
 import { begunAfter } from '#plan/node/job.ts';
 import { localInstancesOf } from '#plan/node/local-instances.ts';

@@ -1,5 +1,5 @@
 // Random policies, and a second, minimal implementation of their order: filter, filter, sort, first.
-import fc from 'fast-check';
+import fc from '#model/testing/fast-check.ts';
 import type { Environment, MTLSPolicy } from '#model/generated.ts';
 import type { AccessQuery } from '#plan/security/access-policy.ts';
 import type { Resolution } from '#plan/security/mtls-policy.ts';

@@ -14,10 +14,10 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build check test test-files test-all coverage sim soak soak-chainfire fuzz-mesh demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup build check test test-files test-real test-all coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
-check test test-all: export GOGC := 400
+check test test-real test-all: export GOGC := 400
 
 help: ## Show the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | column -t -s $$'\t'
@@ -54,32 +54,46 @@ test: $(validators) ## Check the sources and run all tests that need only npm, a
 test-files: $(validators) ## Run the tests of `make test` without the checks, or only FILES='PATH…'
 	node e2e/run.ts $(FILES)
 
-test-all: setup ## Run the tests on real parts (etcd, Docker, Caddy, ...), as root
+test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
+	node e2e/run.ts capabilities
+
+test-all: setup ## Run `make test` and all tests on real parts, as root
+	@$(MAKE) --no-print-directory test
 	node e2e/run.ts real
 
 # Without the compile cache, because the coverage of cached code is inexact.
 coverage: setup build ## Run the unit tests and report their line coverage
 	node --test --test-reporter=spec --test-concurrency=3 $(COVERAGE) $(UNIT)
 
+soak: soak-properties soak-sim soak-mesh soak-chainfire ## Run all four soak targets, with new seeds, for several hours
+
+NEW_SEED := $$((RANDOM << 15 | RANDOM))
+
+ROUNDS ?= 20
+soak-properties: setup ## Run the property tests with ROUNDS new seeds
+	@for round in $$(seq $(ROUNDS)); do export SEED=$(NEW_SEED); echo "round $$round of $(ROUNDS): SEED=$$SEED"; \
+		node e2e/run.ts $$(git grep -l 'testing/fast-check' -- '*.test.ts') || { echo "to repeat it: SEED=$$SEED make test-files FILES=PATH"; exit 1; }; done
+
 SEEDS ?= 100
-sim: $(validators) ## Run the simulation with SEEDS new seeds
+soak-sim: $(validators) ## Run the simulation with SEEDS new seeds
 	node e2e/sim/main.ts --seeds $(SEEDS)
 
-soak: setup build ## Run long tests: the mesh under churn, an hour of gRPC, CA rotations with certificates that live ten seconds
+# Make prints each command, and so its seed.
+SEED ?= $(shell echo $(NEW_SEED))
+FUZZ_S ?= 600
+soak-mesh: setup build ## Run long tests of the mesh: hostile input for FUZZ_S seconds, faults, churn, an hour of gRPC, CA rotations
+	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) mesh-agent/hostile.real.test.ts
+	SEED=$(SEED) FAULTS_S=60 $(NODE_TEST) mesh-agent/faults.real.test.ts
 	SOAK_S=600 $(NODE_TEST) mesh-agent/soak.real.test.ts
 	SOAK_S=3600 $(NODE_TEST) mesh-agent/grpc.real.test.ts
 	LARGE_MB=1024 $(NODE_TEST) mesh-agent/large.real.test.ts
 	ROTATION_S=180 LEAF_S=10 $(NODE_TEST) e2e/scenarios/security/rotation.real.test.ts
 
-soak-chainfire: setup build ## Run long tests of the embedded store: 200 kills, 5,000 random histories compared with etcd, ten minutes of hostile input
-	KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
-	RUNS=5000 $(NODE_TEST) src/chainfire/differential.real.test.ts
+soak-chainfire: setup build ## Run long tests of the embedded store: hostile input for FUZZ_S seconds, 200 kills, 5,000 histories compared with etcd
+	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) src/chainfire/hostile.test.ts
+	SEED=$(SEED) KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
+	SEED=$(SEED) RUNS=5000 $(NODE_TEST) src/chainfire/differential.real.test.ts
 	CHECK_PERF=1 $(NODE_TEST) src/chainfire/etcdctl.real.test.ts
-	FUZZ_S=600 $(NODE_TEST) src/chainfire/hostile.test.ts
-
-FUZZ_S ?= 600
-fuzz-mesh: setup build ## Send hostile input to every port of the mesh agent for FUZZ_S seconds; FUZZ_SEED=N repeats a run
-	FUZZ_S=$(FUZZ_S) $(NODE_TEST) mesh-agent/hostile.real.test.ts
 
 demo: build ## Run the demo on this machine alone, as any user, with nothing installed
 	node e2e/demo/dev.ts

@@ -1,7 +1,7 @@
-// node e2e/run.ts [real | FILE…]: runs the tests that need only npm, or the tests on real parts, or the given files.
+// node e2e/run.ts [TIER | FILE…]: runs a tier of runner/tiers.ts, by default the tests that need only npm, or the given files.
 // Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and their names at the
 // end.
-// Starts more files at the same time while processors are idle: tests wait a lot, but leases must not expire on a busy machine.
+// Starts more files at the same time while processors are idle: tests wait a lot.
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { glob } from 'node:fs/promises';
@@ -11,6 +11,7 @@ import { globalSetup, globalTeardown } from './runner/global-setup.ts';
 import { guardChildren } from './harness/owned.ts';
 import { hermeticPath, needsRealParts } from './harness/real-parts.ts';
 import { type Group, groupsOf, nextGroup } from './runner/groups.ts';
+import { tiers } from './runner/tiers.ts';
 
 const root = join(import.meta.dirname, '..');
 const work = join(root, '.work');
@@ -38,10 +39,10 @@ interface Result {
   output: string;
 }
 
-async function findFiles(real: boolean): Promise<string[]> {
+async function findFiles(isInTier: (file: string) => boolean): Promise<string[]> {
   const found: string[] = [];
   const patterns = ['src', 'agent', 'controller', 'mesh-agent', 'schemas', 'e2e'].map((dir) => `${dir}/**/*.test.ts`);
-  for await (const path of glob(patterns, { cwd: root })) if (needsRealParts(path) === real) found.push(path);
+  for await (const path of glob(patterns, { cwd: root })) if (isInTier(path)) found.push(path);
   return found;
 }
 
@@ -153,10 +154,10 @@ function failuresOf({ file, output }: Result): string {
 
 async function main(): Promise<void> {
   const named = process.argv.slice(2);
-  const all = named.length === 0 || named[0] === 'real';
-  const files = all ? await findFiles(named.length > 0) : named.map((file) => relative(root, file));
+  const tier = tiers[named[0] ?? 'npm'];
+  const files = tier ? await findFiles(tier) : named.map((file) => relative(root, file));
   const real = files.some(needsRealParts);
-  if (all && real && process.getuid?.() !== 0) throw new Error('the tests on real parts need root: namespaces, limits and other users');
+  if (tier && real && process.getuid?.() !== 0) throw new Error('the tests on real parts need root: namespaces, limits and other users');
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
   guardChildren();

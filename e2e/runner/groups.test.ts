@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Group, groupsOf, longest, nextGroup, shared } from './groups.ts';
+import { type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
+import { capabilities } from './tiers.ts';
 
 const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
 const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
@@ -24,7 +25,9 @@ for (const files of [
 }
 
 test('all files and folders that the runner names exist', () => {
-  const missing = [...longest, ...shared].filter((path) => !existsSync(join(import.meta.dirname, '../..', path)));
+  const missing = [...longest, ...shared, ...Object.values(capabilities)].filter(
+    (path) => !existsSync(join(import.meta.dirname, '../..', path)),
+  );
   assert.deepEqual(missing, []);
 });
 
@@ -42,3 +45,13 @@ for (const [running, isIdle, expected] of [
     assert.equal(nextGroup(waiting, clusters(running), { processors: 2, isIdle })?.name, expected);
   });
 }
+
+test('heavy files start first, and nothing runs beside one', () => {
+  const [first, second, light] = group('agent/a.test.ts', ...heavy.slice(0, 2));
+  assert.ok(first && second && light);
+  const next = (waiting: Group[], ...running: Group[]) => nextGroup(waiting, running, { processors: 8, isIdle: true })?.name;
+  assert.deepEqual(
+    [next([first, second, light]), next([second, light], first), next([second, light]), next([light], second), next([light])],
+    [heavy[0], undefined, heavy[1], undefined, 'agent/'],
+  );
+});

@@ -11,20 +11,29 @@ export interface Group {
   isBackground: boolean;
   /** The tests run a cluster, which needs processor time even while it waits. */
   hasCluster: boolean;
+  /** The tests keep all processors busy, so no other group runs beside them. */
+  isHeavy: boolean;
 }
+
+/** Each of these files has the machine to itself. */
+export const heavy = [
+  'e2e/scenarios/stacks/examples.real.test.ts',
+  'e2e/hosts/hosts.real.test.ts',
+  'e2e/hosts/names.real.test.ts',
+  'e2e/load/load.real.test.ts',
+  ...['faults', 'floods', 'grpc', 'large', 'soak'].map((name) => `mesh-agent/${name}.real.test.ts`),
+];
 
 /** These start first, so that the run does not wait for one of them at its end. A file in this list has its own process. */
 export const longest = [
-  'e2e/scenarios/stacks/examples.real.test.ts',
+  ...heavy,
   'e2e/scenarios/faults/kills.real.test.ts',
   'e2e/scenarios/faults/steps.real.test.ts',
   'e2e/scenarios/apps/placing.real.test.ts',
   'e2e/hosts/',
-  'e2e/load/',
   'e2e/scenarios/security/access.test.ts',
   'e2e/scenarios/security/',
   'e2e/scenarios/',
-  'mesh-agent/grpc.real.test.ts',
   'mesh-agent/responses.test.ts',
   'controller/takeover.test.ts',
   'controller/api/floods.test.ts',
@@ -67,6 +76,7 @@ export function groupsOf(files: readonly string[], read: (file: string) => strin
       files: members,
       isBackground: background.includes(name),
       hasCluster: /^e2e\/(scenarios|hosts|load)\//.test(name),
+      isHeavy: heavy.includes(name),
     }))
     .sort((one, other) => rank(one) - rank(other));
 }
@@ -80,6 +90,8 @@ export function nextGroup(
   running: readonly Group[],
   { processors, isIdle }: { processors: number; isIdle: boolean },
 ): Group | undefined {
+  // Heavy groups are the first in the list.
+  if ([...running, ...waiting].some(({ isHeavy }) => isHeavy)) return running.length === 0 ? waiting[0] : undefined;
   if (running.length >= processors * (isIdle ? atOnce.most : atOnce.least)) return undefined;
   // Clusters that slow each other down run longer, and so need even more processor time.
   const mayStartCluster = running.filter(({ hasCluster }) => hasCluster).length < processors * atOnce.clusters;

@@ -1,4 +1,4 @@
-// Runs fixed seeds, so that a change is not blamed for an older fault. `make sim` looks for faults with new ones.
+// Runs fixed seeds, so that a change is not blamed for an older fault. `make soak-sim` draws new ones: add each that fails here.
 import type { Scene } from './operations/scene.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

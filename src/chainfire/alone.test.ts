@@ -1,5 +1,6 @@
 // Guarantees of this store for which etcd has no equivalent to compare with, or a weaker one.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after, before, test } from 'node:test';
 import { maxKeyBytes } from './data/records.ts';
 import { Client } from './testing/client.ts';
@@ -250,17 +251,33 @@ test('long ranges in a transaction show the state between its changes', async ()
 
 test('requests that wait for the client to read a long response are answered when it cancels that response', async () => {
   const asking = new Client(server.url);
-  for (let at = 0; at < 60; at++) await put(`given-up/${at}`, 'x'.repeat(1_400_000));
-  const long = asking.open('KV/Range', wire.RangeRequest, wire.RangeResponse);
-  long.stream.pause();
-  long.send({ key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') });
-  long.end();
-  long.next().catch(() => undefined);
-  await new Promise((resolve) => setTimeout(resolve, 500));
-  const next = asking.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key: Buffer.from('given-up/1') });
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  long.stream.close(8);
-  assert.equal((await next).kvs.length, 1);
+  const ask = (request: Draft<wire.RangeRequest>) => {
+    const call = asking.open('KV/Range', wire.RangeRequest, wire.RangeResponse);
+    call.send(request);
+    call.end();
+    return call;
+  };
+  const answeredAfter = async (unread: Draft<wire.RangeRequest>[], request: Draft<wire.RangeRequest>): Promise<number> => {
+    const streams = unread.map((one) => ask(one).stream.pause());
+    await Promise.all(streams.map((stream) => once(stream, 'response')));
+    const next = ask(request);
+    await once(next.stream, 'finish');
+    // The server answers the ping after it has read the request.
+    await new Promise((resolve) => next.stream.session?.ping(resolve));
+    for (const stream of streams) stream.close(8);
+    return (await next.next()).kvs.length;
+  };
+  for (let at = 0; at < 10; at++) await put(`given-up/${at}`, 'x'.repeat(1_000_000));
+  const [one, all] = [{ key: Buffer.from('given-up/1') }, { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') }];
+  assert.equal(await answeredAfter([all, all, all, all], all), 10, 'four long responses at a time');
+  // With the last of these, the unread bytes exceed the limit.
+  assert.equal(
+    await answeredAfter(
+      Array.from({ length: 68 }, () => one),
+      one,
+    ),
+    1,
+  );
   asking.close();
   await remove('given-up/', 'given-up0');
 });

@@ -151,6 +151,8 @@ export class Call implements StreamUser {
 
   onReset(): void {
     this.#finish();
+    // Other requests may wait for the room that its unread response took.
+    this.#client.answerInNextTurn();
     this.#onDrained?.();
     this.user?.onGone();
   }
@@ -261,7 +263,11 @@ export class ClientCalls {
   }
 
   #awaitTurn(): void {
-    if (this.#isTurnDue || !this.#client.isTurnOver) return;
+    if (this.#client.isTurnOver) this.answerInNextTurn();
+  }
+
+  answerInNextTurn(): void {
+    if (this.#isTurnDue || this.#postponed.size === 0) return;
     this.#isTurnDue = true;
     setImmediate(() => {
       this.#isTurnDue = false;

@@ -5,6 +5,7 @@ import { failover } from './failover.ts';
 import { idle } from './idle.ts';
 import { identity } from './identity.ts';
 import { memory } from './memory.ts';
+import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
 import { type Figure, report } from './report.ts';
 import { rolling } from './rolling.ts';
@@ -15,6 +16,7 @@ const isTraced = process.argv.includes('--trace');
 const sections: Record<string, () => Promise<Figure[]>> = {
   identity,
   planning,
+  parsing,
   chainfire,
   simulation,
   memory,

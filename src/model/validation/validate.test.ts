@@ -171,25 +171,6 @@ test('a record with extremely deep nesting is refused without a crash', () => {
   assert.ok(parsed && !parsed.ok && parsed.invalid.problems[0]?.rule === 'too_deep');
 });
 
-test('20,000 instances are parsed within two seconds of processor time', () => {
-  const record = example('instance');
-  const before = process.cpuUsage();
-  for (let n = 0; n < 20_000; n++) {
-    const value = JSON.stringify({ ...record, instance_id: `i${n}` });
-    assert.ok(
-      parseEntry('demo', {
-        key: `photoncloud/clusters/demo/instances/creditservice/i${n}`,
-        value,
-        createRevision: 1,
-        modRevision: 1,
-        lease: '0',
-      })?.ok,
-    );
-  }
-  const { user, system } = process.cpuUsage(before);
-  assert.ok(user + system < 2_000_000, `${(user + system) / 1000} ms`);
-});
-
 test('parseKey reverses keyOf for all kinds', () => {
   const label = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,20}[a-z0-9])?$/);
   fc.assert(

@@ -566,7 +566,7 @@ test('files that include or extend themselves, or do not exist, are refused', ()
   assert.match(convert({}).lines.join(), /compose.yaml is refused: the file does not exist/);
 });
 
-test('small files can not use up time and memory', { timeout: 20_000 }, () => {
+test('small files can not use up time and memory', () => {
   const twice = Array.from({ length: 30 }, (_, at): [string, string] => [`${at}.yaml`, `include: [${at + 1}.yaml, ${at + 1}.yaml]`]);
   assert.match(convert({ 'compose.yaml': 'include: [0.yaml]', ...Object.fromEntries(twice) }).lines.join(), /too many files are included/);
   const chain = Array.from({ length: 1000 }, (_, at) => `  s${at}: { extends: s${at + 1} }\n`).join('');

@@ -3,8 +3,6 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { seed } from '#model/testing/seed.ts';
-import { seededRandom } from '#runtime/random.ts';
 import { createScratch, freePort, type Program, type Scratch } from '#e2e/harness/scratch.ts';
 import type { Client } from './testing/client.ts';
 import { answering, startChainfireProgram } from './testing/subjects.ts';
@@ -44,13 +42,14 @@ interface Written {
 }
 
 /** Puts keys until the store ends; returns the acknowledged writes. */
-async function write(to: Client, writer: number, round: number): Promise<Written[]> {
+async function write(to: Client, writer: number, round: number, onWritten: () => void): Promise<Written[]> {
   const done: Written[] = [];
   for (let at = 0; ; at++) {
     const [key, value] = [`${writer}/${at % 20}`, `${round}.${at}`];
     try {
       const answer = await to.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from(key), value: Buffer.from(value) });
       done.push({ key, value, revision: answer.header?.revision ?? 0 });
+      onWritten();
     } catch {
       return done;
     }
@@ -59,11 +58,12 @@ async function write(to: Client, writer: number, round: number): Promise<Written
 
 test(`after ${kills} kills no acknowledged write is missing`, async () => {
   const acknowledged = new Map<number, Written>();
-  const random = seededRandom(seed);
   for (let round = 0; round < kills; round++) {
     const to = await start();
-    const writing = Array.from({ length: writers }, (_, writer) => write(to, writer, round));
-    await new Promise((resolve) => setTimeout(resolve, 100 + random.next() * 400));
+    const { promise: isLoaded, resolve } = Promise.withResolvers<void>();
+    let left = 50 + ((137 * round) % 400);
+    const writing = Array.from({ length: writers }, (_, writer) => write(to, writer, round, () => --left === 0 && resolve()));
+    await Promise.race([isLoaded, ...writing]);
     await program?.stop('SIGKILL');
     for (const one of (await Promise.all(writing)).flat()) {
       assert.ok(!acknowledged.has(one.revision), `two writes got revision ${one.revision}`);
@@ -109,8 +109,8 @@ test('a kill during the deletion of many keys leaves all of them unchanged', asy
   const list = (from: Client) => from.call('KV/Range', wire.RangeRequest, wire.RangeResponse, all);
   let to = await start();
   const { ID } = await to.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 600 });
-  const isOver = new AbortController();
   let before: wire.RangeResponse;
+  let after: wire.RangeResponse;
   do {
     for (let from = 0; from < keys; from += 100) {
       const success = Array.from({ length: 100 }, (_, at) => ({ request_put: { key: Buffer.from(`many/${from + at}`), lease: ID } }));
@@ -118,15 +118,13 @@ test('a kill during the deletion of many keys leaves all of them unchanged', asy
     }
     before = await list(to);
     assert.equal(before.count, keys);
-    void to.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all).then(
-      () => isOver.abort(),
-      () => undefined,
-    );
+    to.call('KV/DeleteRange', wire.DeleteRangeRequest, wire.DeleteRangeResponse, all).catch(() => undefined);
     for (let at = 0; at < 5; at++) await to.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key: Buffer.from('other') });
-  } while (isOver.signal.aborted);
-  await program?.stop('SIGKILL');
-  to = await start();
-  const after = await list(to);
+    await program?.stop('SIGKILL');
+    to = await start();
+    after = await list(to);
+    // No key is left if the kill came after the deletion.
+  } while (after.count === 0);
   assert.equal(after.header?.revision, before.header?.revision);
   assert.deepEqual(after.kvs, before.kvs);
   const asked = { ID, keys: true };

@@ -43,8 +43,9 @@ test('a first letter that is common to both HTTP versions does not decide the pr
     };
     for (const [rest, isRight] of Object.entries(answers)) {
       const socket = connect(Number(new URL(server.url).port), '127.0.0.1').setNoDelay();
-      socket.write('P');
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await new Promise((resolve) => socket.write('P', resolve));
+      // The server has read the letter when it answers a later connection.
+      await (await fetch(`${server.url}/health`, { headers: { connection: 'close' } })).text();
       socket.write(rest);
       const [bytes] = (await once(socket, 'data')) as [Buffer];
       assert.ok(isRight(bytes), bytes.toString('latin1'));

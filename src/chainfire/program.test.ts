@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, t
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { open } from 'lmdb';
-import { createScratch, freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, patienceMs, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { exitCodes } from '#model/errors.ts';
 import { readSettings } from './settings.ts';
 import type { Client } from './testing/client.ts';
@@ -33,7 +33,7 @@ after(() => scratch.close());
 /** Runs the program until it exits, for cases in which it refuses to start. */
 function refused(...args: string[]): Promise<{ code: number; said: string }> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [mainFile, ...args], { timeout: 20_000 }, (error, _out, said) =>
+    execFile(process.execPath, [mainFile, ...args], { timeout: patienceMs }, (error, _out, said) =>
       resolve({ code: Number(error?.code ?? 0), said }),
     );
   });

@@ -4,7 +4,6 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import type { Draft, Message } from '#chainfire/wire/codec.ts';
@@ -46,8 +45,12 @@ async function isAccepted(client: Client): Promise<boolean> {
   }
 }
 
-/** Longer than the store needs to end connections. */
-const settled = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 2000));
+async function watchOf(client: Client) {
+  const watch = client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
+  watch.send({ create_request: { key: Buffer.from('a') } });
+  assert.ok((await watch.next()).created);
+  return watch;
+}
 
 before(async () => {
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();
@@ -70,27 +73,25 @@ after(async () => {
 });
 
 test('a revoked certificate is refused, and its open watches end; only records of its own cluster count, and only with permissions', async () => {
-  const [stolen, other] = [clientOf({ kind: 'node', name: 'a' }), clientOf({ kind: 'node', name: 'a' })];
-  const open = stolen.connect();
-  const watch = open.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
-  watch.send({ create_request: { key: Buffer.from('a') } });
-  assert.ok((await watch.next()).created);
-  let isOpen = true;
-  const ended = watch.next().catch(() => (isOpen = false));
+  const node = { kind: 'node', name: 'a' } as const;
+  const [stolen, other, witness] = [clientOf(node), clientOf(node), clientOf(node)];
+  const [watch, witnessWatch] = [await watchOf(stolen.connect()), await watchOf(witness.connect())];
 
   // Without permissions, a node could write this record.
   await revoke(stolen.fingerprint);
   await revoke(other.fingerprint, { cluster: 'other' });
-  await settled();
-  assert.ok(isOpen);
+  assert.ok(await isAccepted(stolen.connect()));
   await revoke(stolen.fingerprint, { atMs: Date.now() + 3_600_000 });
   await auth('AuthEnable', wire.Nothing, {});
-  await settled();
   assert.ok(await isAccepted(stolen.connect()));
+  // The store checks all open connections at once.
+  await revoke(witness.fingerprint);
+  await assert.rejects(witnessWatch.next());
+  await controller.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('a') });
+  assert.equal((await watch.next()).events.length, 1);
 
   await revoke(stolen.fingerprint);
-  await ended;
-  await waitFor('the certificate to be refused', async () => !(await isAccepted(stolen.connect())));
+  await assert.rejects(watch.next());
+  assert.equal(await isAccepted(stolen.connect()), false);
   assert.ok(await isAccepted(other.connect()));
-  open.close();
 });

@@ -4,6 +4,20 @@ import { createScratch } from '#e2e/harness/scratch.ts';
 import { openDatabase } from './database.ts';
 import { receptiveTime, Leases } from './leases.ts';
 
+test('a lease expires if no client keeps it alive, and stays if a client does', async (t) => {
+  const scratch = await createScratch('chainfire-expiry');
+  t.after(() => scratch.close());
+  const data = await openDatabase(scratch.dir);
+  t.after(() => data.close());
+  let nowMs = 0;
+  const leases = new Leases(data, () => nowMs);
+  await data.root.transaction(() => [1n, 2n].map((id) => leases.grant(id, 15)));
+  nowMs = 14_999;
+  assert.deepEqual([leases.keepAlive(2n), leases.expired()], [15, []]);
+  nowMs = 29_998;
+  assert.deepEqual([leases.keepAlive(1n), leases.expired()], [0, [1n]]);
+});
+
 test('after a restart a lease has its remaining time, or its full time if a client keeps it alive', async (t) => {
   const scratch = await createScratch('chainfire-leases');
   t.after(() => scratch.close());

@@ -1,6 +1,7 @@
 // Features of etcd's API beyond keys and values, tested against etcd and Chainfire: watches, leases, limits.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { codes } from '#chainfire/errors.ts';
 import { Client, type Conversation, RefusedCall } from './client.ts';
 import type { RunningServer } from './subjects.ts';
@@ -220,24 +221,19 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       );
     });
 
-    test('a lease expires if no client keeps it alive, and stays if a client does', async () => {
-      const [short, kept] = [await grant(2), await grant(4)];
-      await put('short', '', { lease: short.ID });
-      await put('kept', '', { lease: kept.ID });
+    test('a keep-alive restores the time of a lease, and answers 0 for an ended lease', async () => {
+      const { ID } = await grant(600);
       const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse);
-      const since = Date.now();
-      for (;;) {
-        alive.send({ ID: kept.ID });
+      const keep = async (): Promise<[bigint, number]> => {
+        alive.send({ ID });
         const answer = await alive.next();
-        assert.deepEqual([answer.ID, answer.TTL], [kept.ID, 4]);
-        // Longer than the other lease lives without keep-alives.
-        if ((await range('short')).kvs.length === 0 && Date.now() - since > 6000) break;
-        assert.ok(Date.now() - since < 20_000, 'the key is still there');
-        await new Promise((resolve) => setTimeout(resolve, 300));
-      }
-      assert.equal((await range('kept')).kvs.length, 1);
-      alive.send({ ID: short.ID });
-      assert.equal((await alive.next()).TTL, 0);
+        return [answer.ID, answer.TTL];
+      };
+      await waitFor('a second to pass', async () => (await timeOf(ID)).TTL < 599);
+      assert.deepEqual(await keep(), [ID, 600]);
+      await waitFor('the full time', async () => (await keep(), (await timeOf(ID)).TTL >= 599));
+      await client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID });
+      assert.deepEqual(await keep(), [ID, 0]);
       alive.end();
     });
 

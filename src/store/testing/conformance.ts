@@ -7,7 +7,7 @@ import { PhotonError } from '#model/errors.ts';
 export interface Subject {
   /** A connection to the store under test. */
   open(): Store;
-  /** Waits for the condition by the clock of the store; fails after a limit. */
+  /** Waits for the condition by the clock of the store; fails after a limit. With a real clock, it retries a condition that throws. */
   waitFor(what: string, condition: () => boolean | Promise<boolean>): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -223,17 +223,29 @@ export function describeStore(name: string, makeSubject: () => Promise<Subject>)
       assert.deepEqual([old.ends[0]?.reason, old.ends[0]?.compactRevision, beyond.ends[0]?.reason], ['compacted', now, 'compacted']);
     });
 
-    test('keeps the keys of a lease while it is kept alive, and deletes them when it expires', async () => {
-      const lease = await store.leaseGrant(2);
+    test('keeps a lease alive, and lists its keys', async () => {
+      const lease = await store.leaseGrant(600);
       assert.match(lease, /^[1-9]\d*$/);
-      const made = await put('a', '1', lease);
+      await put('a', '1', lease);
       await put('b', '1', lease);
       assert.equal((await store.get(`${base}/a`)).kv?.lease, lease);
-      assert.ok((await store.leaseKeepAlive(lease)) >= 2);
+      assert.equal(await store.leaseKeepAlive(lease), 600);
       const state = await store.leaseTimeToLive(lease);
       assert.deepEqual(state?.keys.toSorted(), [`${base}/a`, `${base}/b`]);
+    });
+
+    test('deletes the keys of a lease in one revision when it expires', async () => {
+      let lease = '';
+      let revision = 0;
+      // On a busy machine, a lease may expire before it has its keys.
+      await subject.waitFor('a lease with keys', async () => {
+        lease = await store.leaseGrant(2);
+        const puts = ['a', 'b'].map((key) => ({ type: 'put', key: `${base}/${key}`, value: '1', lease }) as const);
+        ({ revision } = await store.transact([], puts));
+        return true;
+      });
       const heard = new Heard();
-      const watch = store.watch(`${base}/`, made.revision + 2, heard.handlers);
+      const watch = store.watch(`${base}/`, revision + 1, heard.handlers);
       await subject.waitFor('the end of the lease', () => heard.events.length === 2);
       watch.cancel();
       assert.deepEqual(

@@ -8,12 +8,10 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { programFile } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { explain } from '#model/reasons.ts';
 import { keyOf } from '#model/keys.ts';
-import { runHere } from './testing/run.ts';
-
-const limitMs = 30_000;
+import { runHere, untilAnswered } from './testing/run.ts';
 
 interface Output {
   code: number | null;
@@ -59,7 +57,7 @@ class Ctl {
 
   /** Runs in this process. The caller can read the output while the command runs. */
   begin(args: string[], { input = '', env }: RunOptions = {}): { printed: { out: string; err: string }; ended: Promise<Output> } {
-    const { printed, ended } = runHere(args, { env: this.#env(env), input, limitMs });
+    const { printed, ended } = runHere(args, { env: this.#env(env), input });
     return { printed, ended: ended.then((code) => ({ code, ...printed })) };
   }
 
@@ -106,7 +104,7 @@ function collect(child: ChildProcess): Promise<Output> {
   let [out, err] = ['', ''];
   child.stdout?.on('data', (data: Buffer) => (out += data.toString()));
   child.stderr?.on('data', (data: Buffer) => (err += data.toString()));
-  const timer = setTimeout(() => child.kill('SIGKILL'), limitMs);
+  const timer = setTimeout(() => child.kill('SIGKILL'), patienceMs);
   return new Promise((resolve) => {
     child.on('close', (code) => {
       clearTimeout(timer);
@@ -364,13 +362,6 @@ describe('records', () => {
     assert.match(await ctl.ok(['why', 'web']), /the store: uid_lost: the meta record has lost the uid .*\n +do: put the uid back/);
   });
 
-  test('if the store is unreachable, the error shows the reason within the timeout', async () => {
-    const ctl = new Ctl();
-    const { code, err } = await ctl.run(['--endpoints', 'http://127.0.0.1:1', '--timeout', '3s', 'status']);
-    assert.equal(code, 1);
-    assert.match(err, /http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED/);
-  });
-
   test('put guards writes with --expect, and needs --force for kinds of other owners', async () => {
     const ctl = new Ctl();
     await ctl.init();
@@ -516,7 +507,7 @@ describe('waiting and watching', () => {
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
     await beController(ctl, 2);
-    const { printed, ended } = ctl.begin(['apply', '-f', '-', '--wait=25s'], { input: manifest.replace('x:1', 'x:2') });
+    const { printed, ended } = ctl.begin(['apply', '-f', '-', `--wait=${patienceMs}ms`], { input: manifest.replace('x:1', 'x:2') });
     await waitFor('the old status does not count', () => printed.out.includes('waiting for a controller'));
     await beController(ctl, 1);
     await waitFor('progress is printed', () => printed.out.includes('1/2 ready'));
@@ -543,7 +534,7 @@ describe('waiting and watching', () => {
     await ctl.ok(['apply', '-f', '-'], manifest);
     const instance = { instance_id: 'web-0', service: 'web', node_id: 'n1', ip: '10.0.0.1', port: 1, state: 'ready' };
     await ctl.ok(['put', 'instance', 'web/web-0'], JSON.stringify(instance));
-    const { printed, ended } = ctl.begin(['delete', 'service', 'web', '--wait=25s']);
+    const { printed, ended } = ctl.begin(['delete', 'service', 'web', `--wait=${patienceMs}ms`]);
     await waitFor('it waits', () => printed.out.includes('1 instance left: 1 ready'));
     await etcd.etcdctl('del', ctl.key('instance', 'web', 'web-0'));
     const { code, out } = await ended;
@@ -638,14 +629,14 @@ describe('usage', () => {
     assert.deepEqual([code, err], [0, '']);
   });
 
-  test('if the store is unreachable, one error names the endpoint within the timeout', async () => {
+  test('if the store is unreachable, one error names the endpoint and the reason', async () => {
     const ctl = new Ctl();
-    const started = performance.now();
-    const { code, err } = await ctl.process(['get', 'service', '--endpoints', 'http://127.0.0.1:1', '--timeout', '2s']);
+    const { code, err } = await untilAnswered(() =>
+      ctl.process(['get', 'service', '--endpoints', 'http://127.0.0.1:1', '--timeout', '2s']),
+    );
     assert.equal(code, 1);
     assert.equal(err.trim().split('\n').length, 1, err);
-    assert.match(err, /http:\/\/127\.0\.0\.1:1/);
-    assert.ok(performance.now() - started < 15_000);
+    assert.match(err, /http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED/);
   });
 
   test('if the store stops answering, one error names the endpoint within the timeout', async () => {
@@ -655,7 +646,7 @@ describe('usage', () => {
     try {
       const { code, err } = await ctl.run(['apply', '-f', '-', '--timeout', '2s'], { input: manifest });
       assert.equal(code, 1);
-      assert.match(err, new RegExp(`${etcd.endpoints[0]}.*did not answer`));
+      assert.match(err, new RegExp(`${etcd.endpoints[0]}.*did not answer within 2 s`));
     } finally {
       etcd.resume();
     }

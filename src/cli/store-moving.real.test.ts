@@ -14,7 +14,7 @@ import type { PhotonError } from '#model/errors.ts';
 import { clientsOf } from '#plan/storage/access-roles.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { runHere } from './testing/run.ts';
+import { runHere, untilAnswered } from './testing/run.ts';
 
 let dir: string;
 let etcd: RunningServer;
@@ -270,8 +270,8 @@ test('the import of a backup over a newer store does not set back the audit chai
   assert.match(await done(server, ...cluster, 'audit', 'verify'), /^[4-9] records in 1 chain: complete and unchanged\n$/);
 });
 
-test('an unresponsive store is reported after the time of --timeout', { timeout: 45_000 }, async () => {
-  const { code, err } = await ctl(chainfire, '--timeout', '1s', 'store', 'copy', '--to', 'http://127.0.0.1:1');
+test('an unresponsive store is reported after the time of --timeout', async () => {
+  const { code, err } = await untilAnswered(() => ctl(chainfire, '--timeout', '1s', 'store', 'copy', '--to', 'http://127.0.0.1:1'));
   assert.deepEqual([code, /^photoncloud-ctl: http:\/\/127\.0\.0\.1:1: .*could not reach the store/.test(err)], [1, true], err);
 });
 

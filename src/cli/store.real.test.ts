@@ -12,7 +12,7 @@ import { saveAuthorities } from '#pki/ca/authority.ts';
 import { keyOf } from '#model/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { withCluster } from './commands/store/client-config.ts';
-import { runHere } from './testing/run.ts';
+import { runHere, untilAnswered } from './testing/run.ts';
 
 interface Output {
   code: number;
@@ -100,7 +100,7 @@ describe('store secure', () => {
     // Otherwise the program would use TLS despite the flag.
     rmSync(join(dir, '.local/state/photoncloud/store-requires-tls-demo'));
     for (const [flags, words] of mistakes) {
-      const { code, err } = await ctl('--timeout', '3s', ...flags, 'get', 'node');
+      const { code, err } = await untilAnswered(() => ctl('--timeout', '3s', ...flags, 'get', 'node'));
       assert.match(err, words);
       assert.equal(code, 2, err);
     }

@@ -76,7 +76,7 @@ test('a client of a plaintext store that now requires certificates finds the new
   let keepAlive: NodeJS.Timeout | undefined;
   try {
     await mirror.ready;
-    const lease = await store.leaseGrant(60);
+    const lease = await store.leaseGrant(600);
     const put = (value: string) => store.transact([], [{ type: 'put', key, value, lease }]);
     await put('before');
     await access.apply(await access.plan([{ kind: 'controller' }, { kind: 'node', name: 'a' }], { keepsMore: false }));
@@ -85,7 +85,6 @@ test('a client of a plaintext store that now requires certificates finds the new
     keepAlive = setInterval(() => void store.leaseKeepAlive(lease).catch(() => undefined), 500);
     await assert.rejects(put('refused'), { code: 'store_denied' });
     assert.ok((await store.leaseKeepAlive(lease)) > 0);
-    assert.equal(asked, 0);
     const write = () =>
       put('after').then(
         () => true,

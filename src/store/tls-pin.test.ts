@@ -7,7 +7,7 @@ import { after, afterEach, beforeEach, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
-import { runHere } from '#cli/testing/run.ts';
+import { runHere, untilAnswered } from '#cli/testing/run.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { systemRandom } from '#runtime/random.ts';
 import { systemClock } from '#runtime/time/clock.ts';
@@ -144,10 +144,11 @@ test('a controller names http endpoints: a program that has used TLS, or is conf
 
 test('photoncloud-ctl uses no plaintext after TLS, whatever its flags say, and names the file to delete', async () => {
   const { url } = await start(true);
-  const ctl = async (...args: string[]): Promise<{ code: number; out: string; err: string }> => {
-    const { printed, ended } = runHere(['--cluster', 'demo', '--timeout', '2s', ...args], { env: { HOME: dir } });
-    return { code: await ended, ...printed };
-  };
+  const ctl = (...args: string[]): Promise<{ code: number; out: string; err: string }> =>
+    untilAnswered(async () => {
+      const { printed, ended } = runHere(['--cluster', 'demo', '--timeout', '2s', ...args], { env: { HOME: dir } });
+      return { code: await ended, ...printed };
+    });
   const files = ['--ca-file', own.caFile, '--cert-file', own.certFile, '--key-file', own.keyFile];
   const get = ['get', 'node'];
   assert.match((await ctl('--endpoints', url, ...files, ...get)).err, /has no meta record/);

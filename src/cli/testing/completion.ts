@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { programFile } from '#e2e/harness/programs.ts';
 import { startStore } from '#e2e/harness/servers/etcd.ts';
 import { keyOf } from '#model/keys.ts';
@@ -117,7 +118,7 @@ async function typeInto(shell: string, dir: string, env: Record<string, string>,
     });
   }
   next();
-  const timer = setTimeout(() => child.kill('SIGKILL'), 120_000);
+  const timer = setTimeout(() => child.kill('SIGKILL'), patienceMs);
   await new Promise((resolve) => child.on('close', resolve));
   clearTimeout(timer);
   return readFileSync(ran, 'utf8')

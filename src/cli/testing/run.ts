@@ -1,5 +1,6 @@
 // Runs the whole command line of ctl in this process, which is faster and lighter than a process for each test.
 import { Readable, Writable } from 'node:stream';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { runCommand } from '#cli/program.ts';
 
 interface RunOptions {
@@ -9,7 +10,7 @@ interface RunOptions {
 }
 
 /** `ended` resolves to the exit code. The caller can read `printed` while the command runs. */
-export function runHere(args: readonly string[], { env, input = '', limitMs = 60_000 }: RunOptions) {
+export function runHere(args: readonly string[], { env, input = '', limitMs = patienceMs }: RunOptions) {
   const printed = { out: '', err: '' };
   const into = (name: keyof typeof printed): Writable =>
     new Writable({
@@ -36,4 +37,12 @@ export function runHere(args: readonly string[], { env, input = '', limitMs = 60
     become: () => Promise.resolve(),
   });
   return { printed, ended };
+}
+
+/** Repeats a command while its short --timeout ends it: on a busy machine, that can come before the result. */
+export function untilAnswered<T extends { err: string }>(run: () => Promise<T>): Promise<T> {
+  return waitFor('a result before the timeout', async () => {
+    const result = await run();
+    return !result.err.includes('did not answer within') && result;
+  });
 }

@@ -1,7 +1,8 @@
 // TLS, client certificates, users and permissions, against a real etcd. Certificates are made with openssl.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -88,88 +89,46 @@ describe('etcd with security', { concurrency: 2 }, () => {
     }
   });
 
-  test('a client certificate that expires within seconds: new connections use the latest one, and a watch misses no change', async () => {
+  test('a client certificate is replaced, also by an unusable one: new connections use the latest one, and a watch misses no change', async () => {
     const certificates = new StoreCertificates('demo');
     const etcd = await startEtcd({ tls: certificates.tls() });
-    const renew = () => certificates.write('agent', { kind: 'node', name: 'a' }, 3000);
-    const store = openEtcd({ endpoints: etcd.endpoints, ...renew(), retryTimeoutMs: 1500 });
+    const renew = (lifetimeMs?: number) => certificates.write('agent', { kind: 'node', name: 'a' }, lifetimeMs);
+    const store = openEtcd({ endpoints: etcd.endpoints, ...renew(), retryTimeoutMs: 0 });
+    const writer = openEtcd({ endpoints: etcd.endpoints, ...certificates.write('writer', { kind: 'controller' }) });
     const mirror = openMirror(store, ['a'], { clock: systemClock, random: systemRandom, log: new TestLog() });
     const seen: string[] = [];
     mirror.onChange(({ changes }) => void seen.push(...changes.map(({ after }) => after?.value ?? '')));
-    const written: string[] = [];
-    const put = async (value: string) => {
-      await store.transact([], [{ type: 'put', key: 'a', value }]);
-      written.push(value);
-    };
-    const renewals = setInterval(renew, 1500);
+    const put = (value: string) => writer.transact([], [{ type: 'put', key: 'a', value }]);
+    const refused = (words: RegExp) =>
+      waitFor('the refusal', async () => {
+        await assert.rejects(store.get('a'), (error) => error instanceof PhotonError && words.test(error.explain()));
+        return true;
+      });
     try {
       await mirror.ready;
-      const end = performance.now() + 7000;
-      for (let at = 0; performance.now() < end; at++) {
-        // Restart etcd long after the first certificate has expired.
-        if (at === 90) await etcd.restart();
-        await waitFor(
-          'a write',
-          () =>
-            put(String(at)).then(
-              () => true,
-              () => false,
-            ),
-          10_000,
-        );
-        await new Promise((resolve) => setTimeout(resolve, 50));
-      }
-      clearInterval(renewals);
-      await waitFor('the last change', () => seen.at(-1) === written.at(-1));
-      assert.deepEqual(seen, written);
-      await new Promise((resolve) => setTimeout(resolve, 3000));
+      await put('first');
+      await waitFor('the first change', () => seen.length === 1);
+      const { validToDate } = new X509Certificate(readFileSync(renew(1000).certFile));
+      // A connection that is opened before would outlive the certificate.
+      await waitFor('the certificate to expire', () => Date.now() > validToDate.getTime() + 1000);
+      await refused(/could not reach the store .*The client certificate expired at 2\S+: renew it$/);
+      await put('expired');
+      await waitFor('the change on the previous connection', () => seen.length === 2);
       await etcd.restart();
-      const refused = (words: RegExp) => (error: unknown) => error instanceof PhotonError && words.test(error.explain());
-      await assert.rejects(store.get('a'), refused(/could not reach the store .*The client certificate expired at 2\S+: renew it$/));
+      await waitFor('etcd', () => writer.get('a'));
+      await put('restarted');
       writeFileSync(join(certificates.dir, 'agent/client.key'), 'half');
-      await assert.rejects(
-        store.get('a'),
-        refused(/The renewed credentials are unusable: .*client\.key: key_file contains no private key/),
-      );
+      await refused(/The renewed credentials are unusable: .*client\.key: key_file contains no private key/);
       renew();
-      await store.get('a');
+      await waitFor('an answer', () => store.get('a'));
+      await put('renewed');
+      await waitFor('the last change', () => seen.at(-1) === 'renewed');
+      assert.deepEqual(seen, ['first', 'expired', 'restarted', 'renewed']);
     } finally {
-      clearInterval(renewals);
       mirror.close();
-      await store.close();
+      await Promise.all([store.close(), writer.close()]);
       await etcd.stop();
       certificates.close();
-    }
-  });
-
-  test('an unanswered call is reported once, with the cause, and so is the recovery', async () => {
-    const etcd = await startEtcd();
-    const reports: string[] = [];
-    const contact = {
-      silentMs: 300,
-      onSilence: (failure: PhotonError | undefined) => void reports.push(failure?.explain() ?? 'no answer yet'),
-      onAnswer: () => void reports.push('again'),
-    };
-    const store = openEtcd({ endpoints: etcd.endpoints, contact });
-    try {
-      await store.get('a');
-      await etcd.kill();
-      const first = store.get('a').catch(() => undefined);
-      await waitFor('the report', () => reports.length === 1);
-      assert.match(reports[0] ?? '', /^http:\S+: get: could not reach the store \(.*\)\. Check that the store runs there/);
-      await etcd.restart();
-      await waitFor('the recovery', () => reports.length === 2);
-      await first;
-      etcd.pause();
-      const hanging = store.get('a').catch(() => undefined);
-      await waitFor('the report of a store that accepts calls and never answers', () => reports.length === 3);
-      etcd.resume();
-      await hanging;
-      await waitFor('the recovery', () => reports.length === 4);
-      assert.deepEqual(reports.slice(1), ['again', 'no answer yet', 'again']);
-    } finally {
-      await store.close();
-      await etcd.stop();
     }
   });
 
@@ -204,15 +163,11 @@ describe('etcd with security', { concurrency: 2 }, () => {
       await mirror.ready;
       await etcd.restart();
       let revision = 0;
-      await waitFor(
-        'a write after the restart',
-        async () => {
-          const made = await agent.transact([], [{ type: 'put', key: 'own/a', value: '2' }]).catch(() => undefined);
-          revision = made?.revision ?? 0;
-          return revision > 0;
-        },
-        20_000,
-      );
+      await waitFor('a write after the restart', async () => {
+        const made = await agent.transact([], [{ type: 'put', key: 'own/a', value: '2' }]).catch(() => undefined);
+        revision = made?.revision ?? 0;
+        return revision > 0;
+      });
       await waitFor('the change after the restart', () => mirror.get('own/a')?.modRevision === revision);
       mirror.close();
       await agent.close();

@@ -7,6 +7,8 @@ import { after, before, test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { checkShell, type Sample, startSample } from '#cli/testing/completion.ts';
+import { systemClock } from '#runtime/time/clock.ts';
+import { idsOf } from './ids.ts';
 
 let sample: Sample;
 before(async () => {
@@ -51,21 +53,23 @@ test('arguments are completed with the ids of records', async () => {
   assert.deepEqual(await offered('--cluster other get service '), ['mail']);
 });
 
-test('ids are cached for some seconds, for each cluster, in files that only the user can read', async () => {
+test('ids are cached for some seconds, for each cluster, in files that only the user can read', async (context) => {
   const cache = join(sample.dir, 'cache');
   const more = { XDG_CACHE_HOME: cache, PHOTONCLOUD_CLUSTER: 'cached' };
   const ids = () => offered('get node ', more);
   assert.deepEqual(await ids(), []);
   await sample.put({ [keyOf('cached', 'node', 'n1')]: {} });
-  assert.deepEqual(await ids(), []);
   const [file = '', ...others] = readdirSync(join(cache, 'photoncloud')).map((name) => join(cache, 'photoncloud', name));
   assert.deepEqual(others, []);
   assert.equal(statSync(file).mode & 0o777, 0o600);
-  utimesSync(file, 0, 0);
+  const { mtimeMs } = statSync(file);
+  const now = context.mock.method(systemClock, 'now', () => mtimeMs + 9000);
+  assert.deepEqual(await ids(), []);
+  now.mock.mockImplementation(() => mtimeMs + 11_000);
   assert.deepEqual(await ids(), ['n1']);
 });
 
-test('if the store does not answer, completion is quick and offers the last known ids', async () => {
+test('if the store does not answer, completion offers the last known ids', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => void sockets.push(socket)).listen(0, '127.0.0.1');
   await once(silent, 'listening');
@@ -73,9 +77,7 @@ test('if the store does not answer, completion is quick and offers the last know
   const cache = join(sample.dir, 'silent');
   const more = { XDG_CACHE_HOME: cache, PHOTONCLOUD_ENDPOINTS: `http://127.0.0.1:${port}`, PHOTONCLOUD_COMPLETION_TIMEOUT: '800ms' };
   try {
-    const started = performance.now();
     assert.deepEqual(await offered('get node ', more), []);
-    assert.ok(performance.now() - started < 10_000, 'it waited for the store');
     const [file = ''] = readdirSync(join(cache, 'photoncloud')).map((name) => join(cache, 'photoncloud', name));
     writeFileSync(file, 'n1\nn2');
     utimesSync(file, 0, 0);
@@ -85,6 +87,18 @@ test('if the store does not answer, completion is quick and offers the last know
     silent.close();
     for (const socket of sockets) socket.destroy();
   }
+});
+
+test('completion waits less than a second for the store, unless the user sets a timeout', async () => {
+  const timeouts: unknown[] = [];
+  for (const [at, timeout] of [undefined, '5s'].entries()) {
+    const env = { ...sample.env, XDG_CACHE_HOME: join(sample.dir, `timeout-${at}`), PHOTONCLOUD_COMPLETION_TIMEOUT: timeout };
+    await idsOf('node', { timeout: '1h' }, env, (flags) => {
+      timeouts.push(flags.timeout);
+      return Promise.reject(new Error('no store'));
+    });
+  }
+  assert.deepEqual(timeouts, ['800ms', '5s']);
 });
 
 test('a wrong configuration or line offers nothing, without an error', async () => {

@@ -77,7 +77,7 @@ test('a wrong endpoint is reported within seconds, with its address and the erro
   const config = await configFile('astray');
   await writeFile(config, (await readFile(config, 'utf8')).replace(/endpoints = .*/, 'endpoints = ["http://127.0.0.1:1"]'));
   const { child, stderr, ended } = program('--config', config);
-  const line = await waitFor('the word', () => /^.*has not answered for 2 s.*$/m.exec(stderr())?.[0], 20_000);
+  const line = await waitFor('the word', () => /^.*has not answered for 2 s.*$/m.exec(stderr())?.[0]);
   assert.match(line, /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*could not reach the store \(connect ECONNREFUSED 127\.0\.0\.1:1\)/);
   assert.match(stderr(), /"endpoints":\["http:\/\/127\.0\.0\.1:1"\].*started; reading the store/);
   child.kill('SIGTERM');
@@ -95,7 +95,7 @@ test('a data_dir of another node is refused with exit code 2, and one without an
   await writeFile(file, JSON.stringify({ agent_uid: 'u' }));
   const taken = program('--config', config);
   const owner = async () => (JSON.parse(await readFile(file, 'utf8')) as { node_id?: string }).node_id;
-  await waitFor('the directory to be taken', async () => ((await owner()) === 'node-1' ? true : undefined), 20_000);
+  await waitFor('the directory to be taken', async () => ((await owner()) === 'node-1' ? true : undefined));
   taken.child.kill('SIGTERM');
   assert.equal((await taken.ended).status, 0);
 });
@@ -112,20 +112,21 @@ test('the agent serves its health, refuses a second agent with exit code 4, and 
   const put = (key: string, value: object) => store.transact([], [{ type: 'put', key, value: JSON.stringify(value) }]);
   const first = program('--config', await configFile('first'));
   try {
-    const port = await waitFor('the health port', () => /"port":(\d+)/.exec(first.stderr())?.[1], 20_000);
+    const port = await waitFor('the health port', () => /"port":(\d+)/.exec(first.stderr())?.[1]);
     const ask = async (path: string): Promise<[number, string]> => {
       const response = await fetch(`http://127.0.0.1:${port}${path}`);
       return [response.status, await response.text()];
     };
     assert.equal((await ask('/healthz'))[0], 200);
-    await waitFor(
-      'the refusal of a store without meta',
-      async () => (/no meta record/.test((await ask('/readyz'))[1]) ? true : undefined),
-      20_000,
-    );
-    await put(keyOf(cluster, 'cluster'), { cluster_id: cluster, environment: 'dev', created_at: '2026-01-01T00:00:00Z' });
+    await waitFor('the refusal of a store without meta', async () => (/no meta record/.test((await ask('/readyz'))[1]) ? true : undefined));
+    await put(keyOf(cluster, 'cluster'), {
+      cluster_id: cluster,
+      environment: 'dev',
+      created_at: '2026-01-01T00:00:00Z',
+      timings: { lease_s: 300 },
+    });
     await put(keyOf(cluster, 'node', 'node-1'), { node_id: 'node-1', ip: '127.0.0.1' });
-    await waitFor('readiness', async () => ((await ask('/readyz'))[0] === 200 ? true : undefined), 20_000);
+    await waitFor('readiness', async () => ((await ask('/readyz'))[0] === 200 ? true : undefined));
     assert.match((await ask('/metrics'))[1], /photoncloud_agent_store\{state="trusted"\} 1/);
     const second = await program('--config', await configFile('second')).ended;
     assert.equal(second.status, 4);
@@ -140,7 +141,7 @@ test('the agent serves its health, refuses a second agent with exit code 4, and 
     assert.equal((await store.get(liveness)).kv?.lease, kv?.lease);
     const third = program('--config', join(directory, 'first.toml'));
     const session = async (): Promise<true | undefined> => ((await store.get(liveness)).kv?.value === kv?.value ? undefined : true);
-    await waitFor('the next run to take over', session, 20_000);
+    await waitFor('the next run to take over', session);
     const { kv: taken } = await store.get(liveness);
     assert.deepEqual([taken?.lease, taken?.createRevision], [kv?.lease, kv?.createRevision]);
     third.child.kill('SIGTERM');

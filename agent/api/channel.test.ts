@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { openHttpsListener } from '#runtime/net/https-listener.ts';
 import { openChannel } from '#pki/api/agent-client.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -24,7 +24,7 @@ async function open(begin: (granted: WebSocket) => void = () => undefined) {
   const listener = await openHttpsListener({
     listen: '127.0.0.1:0',
     context: { cert: certPem, key: keyPem },
-    timeoutMs: 10_000,
+    timeoutMs: patienceMs,
     most: 10,
     onRequest: async (request) => {
       request.socket.cork();
@@ -40,15 +40,20 @@ async function open(begin: (granted: WebSocket) => void = () => undefined) {
 }
 
 test('a message that arrives together with the grant is not lost', async () => {
-  const { channel, close } = await open((granted) => granted.send('first'));
-  const [data] = (await once(channel, 'message', { signal: AbortSignal.timeout(5000) })) as [Buffer];
+  const { channel, close } = await open((granted) => granted.on('message', () => granted.send('second')).send('first'));
+  channel.send('?');
+  const [data] = (await once(channel, 'message')) as [Buffer];
   assert.equal(data.toString(), 'first');
   channel.terminate();
   await close();
 });
 
 test('a client that does not read for half an hour, and still sends its pings, loses nothing', async () => {
+  const pings = 90;
+  const { promise: pinged, resolve: onPinged } = Promise.withResolvers<void>();
   const { channel, close } = await open((granted) => {
+    let received = 0;
+    granted.on('ping', () => ++received === pings && onPinged()).on('close', () => onPinged());
     for (let sent = 0; sent < 200; sent++) granted.send(Buffer.alloc(100_000));
     granted.send('last');
   });
@@ -58,8 +63,8 @@ test('a client that does not read for half an hour, and still sends its pings, l
   });
   await once(channel, 'message');
   channel.pause();
-  for (let ping = 0; ping < 90; ping++) channel.ping();
-  await pause(200);
+  for (let ping = 0; ping < pings; ping++) channel.ping();
+  await pinged;
   channel.resume();
   assert.equal(await last, 'received');
   channel.terminate();

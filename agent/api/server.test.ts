@@ -1,8 +1,10 @@
 // The agent's API with clients that must get nothing, and with clients that misbehave.
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
+import type { Socket } from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
@@ -60,14 +62,13 @@ async function* numbers(gone: AbortSignal): AsyncGenerator<LogItem[]> {
   }
 }
 
-let silentReaders = 0;
+let silentReads = 0;
 
 /** One line, then none. */
 async function* silence(gone: AbortSignal): AsyncGenerator<LogItem[]> {
-  silentReaders++;
+  silentReads++;
   yield [{ live: true }];
-  while (!gone.aborted) await pause(20);
-  silentReaders--;
+  if (!gone.aborted) await once(gone, 'abort');
 }
 
 const load: NodeLoad = {
@@ -219,21 +220,26 @@ test('a client that disappears while the store is asked about it leaves no reade
   const asked = Promise.withResolvers<void>();
   const answered = Promise.withResolvers<void>();
   context.mock.method(store, 'get', async (key: string) => {
-    asked.resolve();
+    if (key.endsWith(own.fingerprint)) asked.resolve();
     await answered.promise;
     return get(key);
   });
+  const closed = Promise.withResolvers<void>();
+  const onRequest = (message: unknown): void => void (message as { socket: Socket }).socket.once('close', () => closed.resolve());
+  subscribe('http.server.request.start', onRequest);
+  context.after(() => unsubscribe('http.server.request.start', onRequest));
+  const before = silentReads;
   const gone = new AbortController();
   const reading = readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal: gone.signal });
   const ended = assert.rejects(reading.next());
   await asked.promise;
   gone.abort();
   await ended;
-  await pause(50);
-  const before = silentReaders;
+  await closed.promise;
   answered.resolve();
-  await pause(200);
-  assert.equal(silentReaders, before);
+  // The agent admits this request after the previous one.
+  await first(own, 1);
+  assert.equal(silentReads, before);
 });
 
 test('a viewer sees the volumes; only an operator deletes one, if the policy of the node allows it', async () => {

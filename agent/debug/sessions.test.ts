@@ -1,8 +1,9 @@
 // Terminals through the real API, beside a simulated app: with people who may not open them, and with clients that misbehave.
 import assert from 'node:assert/strict';
-import { PassThrough, Writable } from 'node:stream';
+import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, before, beforeEach, test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { converse } from '#cli/commands/debug/index.ts';
@@ -48,7 +49,7 @@ function simulated(command: readonly string[] = []): DebugRun {
       await send(outputStreams.stderr, Buffer.from('bye'));
     },
     resize: async (size) => {
-      await systemClock.sleep(1);
+      await turn();
       seen.sizes.push(size);
     },
     exitCode: () => Promise.resolve(7),
@@ -159,21 +160,19 @@ test('unread output, thousands of sizes and huge messages need little memory, an
   huge.send('{}');
   huge.send(Buffer.alloc(2_000_000));
   await new Promise((resolve) => huge.once('close', resolve));
-  const streams = streamsWith('hello');
-  assert.equal(
-    await converse(await open(await person('anna')), {}, { ...streams, stdout: new Writable({ write: (_, __, done) => done() }) }),
-    7,
-  );
-  let before = -1;
-  await waitFor('the output to stop', async () => {
-    const isStopped = before === seen.sent;
+  const anna = await person('anna');
+  await waitFor('the first output and size', () => seen.sent > 0 && seen.sizes.length > 0);
+  // The output has stopped if there is none during a whole other terminal.
+  for (let before = 0; before < seen.sent; ) {
     before = seen.sent;
-    await systemClock.sleep(200);
-    return isStopped;
-  });
-  assert.ok(seen.sent < 50_000_000, `${seen.sent} bytes`);
+    assert.equal(await converse(await open(anna), {}, streamsWith('hello')), 7);
+    assert.ok(seen.sent < 50_000_000, `${seen.sent} bytes`);
+  }
   unread.terminate();
   restless.terminate();
-  await waitFor('the removal', () => seen.removed === 4);
-  assert.ok(seen.sizes.length <= 5000);
+  await waitFor('the removal', () => seen.removed === seen.started);
+  assert.ok(
+    seen.sizes.every(({ columns }, at) => columns === at + 1),
+    'sizes are applied in order',
+  );
 });

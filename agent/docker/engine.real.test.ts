@@ -26,7 +26,7 @@ import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
 import { engineConformance } from '#agent/testing/engine.conformance.ts';
 
 const clusterId = `dt-${randomBytes(3).toString('hex')}`;
-const pool = `10.${216 + (process.pid % 8)}.0.0/16`;
+const pool = '10.216.0.0/16';
 let handle: DockerEngineHandle;
 let docker: Docker;
 
@@ -471,7 +471,11 @@ describe('docker', () => {
     let everything = 0;
     const subscription = engine.subscribe(() => everything++);
     try {
-      await waitFor('the event stream', () => everything > 0);
+      // On a busy machine, the first attempts exceed the short timeout.
+      await waitFor('the event stream', async () => {
+        if (everything === 0) await clock.advance(1_000);
+        return everything > 0;
+      });
       handle.pause();
       // The engine may answer until all of its threads are paused.
       await waitFor('calls to the engine to fail', () =>

@@ -9,14 +9,14 @@ import Docker from 'dockerode';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { UnitCheck, UnitHealth } from '#plan/shared/unit.ts';
 import type { Engine } from '#runtime/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
 const clusterId = `hc-${randomBytes(3).toString('hex')}`;
 const checkedImage = 'localhost/checked-app:1';
-const times = { intervalMs: 1000, timeoutMs: 5000, startPeriodMs: 1500, retries: 2 };
+const times = { intervalMs: 1000, timeoutMs: patienceMs, startPeriodMs: 1500, retries: 2 };
 /** Passes if the file exists, and prints its content or the reason. */
 const readsFile = ['/busybox', 'cat', '/state/ok'];
 
@@ -77,24 +77,21 @@ describe('health checks in containers', () => {
     try {
       // No check ends before the test has seen the start, however busy the machine is.
       const command = ['/busybox', 'sh', '-c', `until [ -e /state/seen ]; do /busybox sleep 0.1; done; ${readsFile.join(' ')}`];
-      const id = await start(benchImage, { command, ...times, timeoutMs: 60_000 });
+      const id = await start(benchImage, { command, ...times });
       assert.deepEqual(await health(), { state: 'starting', failures: 0 });
-      await writeFile(join(dir, 'seen'), '');
-      await reaches('unhealthy');
+      const changesTo = async (state: UnitHealth['state'], change: () => Promise<void>): Promise<void> => {
+        events.length = 0;
+        await change();
+        await reaches(state);
+        await waitFor('the event', () => events.includes('web-0'));
+      };
+      await changesTo('unhealthy', () => writeFile(join(dir, 'seen'), ''));
       const missing = await health();
       assert.equal(missing?.failure?.exitCode, 1);
       assert.match(missing.failure.output, /No such file/);
-      events.length = 0;
-      await writeFile(join(dir, 'ok'), 'fine');
-      await waitFor('the event', () => events.includes('web-0'));
+      await changesTo('healthy', () => writeFile(join(dir, 'ok'), 'fine'));
       assert.deepEqual(await health(), { state: 'healthy', failures: 0 });
-      const { State } = await docker.getContainer(id).inspect();
-      const passed = Date.parse(State.Health?.Log.find(({ ExitCode }) => ExitCode === 0)?.End ?? '');
-      assert.ok(Date.now() - passed < 3000, `seen ${Date.now() - passed} ms after the first pass`);
-      events.length = 0;
-      await rm(join(dir, 'ok'));
-      await waitFor('the event', () => events.includes('web-0'));
-      assert.equal((await health())?.state, 'unhealthy');
+      await changesTo('unhealthy', () => rm(join(dir, 'ok')));
       await engine.stop(id, 'SIGKILL', 0);
       assert.equal(await health(), undefined);
       await rm(join(dir, 'seen'));
@@ -119,12 +116,11 @@ describe('health checks in containers', () => {
   it('the check of an image counts, with its own retries, and does not wait for the interval of half a minute', async () => {
     await writeFile(join(dir, 'ok'), '');
     const id = await start(checkedImage, times);
-    const since = Date.now();
     await reaches('healthy');
-    assert.ok(Date.now() - since < 10_000);
     const { Config } = await docker.getContainer(id).inspect();
     assert.deepEqual(Config.Healthcheck?.Test, ['CMD', ...readsFile]);
     assert.equal(Config.Healthcheck.Retries, 1);
+    assert.equal(Config.Healthcheck.StartInterval ?? Config.Healthcheck.Interval, times.intervalMs * 1_000_000);
     await engine.remove(id);
     await start(benchImage, times);
     assert.equal(await health(), undefined, 'an image without a check has no health');

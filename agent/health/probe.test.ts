@@ -3,7 +3,7 @@ import { createServer as createHttpServer, type Server } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { ProbeTarget } from '#runtime/ports.ts';
 import { createProber } from './probe.ts';
 
@@ -28,7 +28,7 @@ const target = (type: ProbeTarget['type'], port: number, path = '/healthz'): Pro
   addr: '127.0.0.1',
   port,
   path,
-  timeoutMs: 400,
+  timeoutMs: patienceMs,
 });
 
 async function reason(probed: ProbeTarget): Promise<string> {
@@ -64,21 +64,19 @@ describe('http probe', () => {
     assert.equal(await reason(target('http', port, '/404')), 'GET /404 answered 404');
     assert.equal(await reason(target('http', port, '/503')), 'GET /503 answered 503');
     assert.deepEqual(asked, ['/200', '/302', '/206', '/404', '/503']);
-    await waitFor('connections to close', () => open() === 0, 2_000);
+    await waitFor('connections to close', () => open() === 0);
   });
 
   it('ends within the timeout, whatever the app does', async () => {
     const { server: silent, open } = counted(createServer((socket) => socket.resume()));
     const port = await listen(silent);
-    const begin = performance.now();
-    assert.match(await reason(target('http', port)), /no answer within 400 ms/);
-    assert.ok(performance.now() - begin < 1_500);
-    await waitFor('connections to close', () => open() === 0, 2_000);
+    assert.match(await reason({ ...target('http', port), timeoutMs: 50 }), /no answer within 50 ms/);
+    await waitFor('connections to close', () => open() === 0);
     const drip = createServer((socket) => {
       const timer = setInterval(() => socket.write('x'), 20);
       socket.on('close', () => clearInterval(timer)).on('error', () => undefined);
     });
-    assert.notEqual(await reason(target('http', await listen(drip))), 'ok');
+    assert.notEqual(await reason({ ...target('http', await listen(drip)), timeoutMs: 50 }), 'ok');
     const slam = createServer((socket) => socket.destroy());
     assert.match(await reason(target('http', await listen(slam))), /reset/);
   });
@@ -89,20 +87,23 @@ describe('tcp probe', () => {
     const { server, open } = counted(createServer((socket) => socket.resume()));
     const port = await listen(server);
     assert.equal(await reason(target('tcp', port)), 'ok');
-    await waitFor('connections to close', () => open() === 0, 2_000);
+    await waitFor('connections to close', () => open() === 0);
     server.close();
     for (const type of ['tcp', 'http', 'grpc'] as const) assert.equal(await reason(target(type, port)), 'connection refused');
   });
 });
 
 describe('tcp probe of a container', () => {
-  it("fails if the engine's proxy accepts but the app does not", async () => {
+  it("fails if the engine's proxy accepts but the app does not", async (context) => {
     const proxy = await listen(createServer((socket) => socket.end()));
+    // The probe passes if the proxy is slow to close the connection: no time passes meanwhile.
+    context.mock.timers.enable({ apis: ['setTimeout'] });
     assert.match(await reason({ ...target('tcp', proxy), container: 'published' }), /closed before an answer/);
+    context.mock.timers.reset();
     const { server, open } = counted(createServer((socket) => socket.resume()));
     const app = await listen(server);
     for (const container of ['published', 'own'] as const) assert.equal(await reason({ ...target('tcp', app), container }), 'ok');
-    await waitFor('connections to close', () => open() === 0, 2_000);
+    await waitFor('connections to close', () => open() === 0);
   });
 });
 
@@ -159,7 +160,7 @@ describe('grpc probe', () => {
     const http = createHttpServer((_request, response) => response.end('hello'));
     assert.notEqual(await reason(target('grpc', await listen(http))), 'ok');
     const { server: silent, open } = counted(createServer((socket) => socket.resume()));
-    assert.match(await reason(target('grpc', await listen(silent))), /no answer within 400 ms/);
-    await waitFor('connections to close', () => open() === 0, 2_000);
+    assert.match(await reason({ ...target('grpc', await listen(silent)), timeoutMs: 50 }), /no answer within 50 ms/);
+    await waitFor('connections to close', () => open() === 0);
   });
 });

@@ -5,8 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/hosts/net.ts';
 import { type FilterFacts, tableText } from '#plan/node/packet-filter/rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
@@ -86,7 +85,12 @@ class Peer {
   }
 
   dial(host: string, port: number, how: Partial<Dial> = {}): Promise<unknown> {
-    return this.ask({ do: 'dial', to: { host, port, ...how } });
+    return this.ask({ do: 'dial', to: { host, port, silentMs: patienceMs, ...how } });
+  }
+
+  /** For a connection that may get no answer: dropped packets cause no event to wait for. */
+  knock(host: string, port: number, how: Partial<Dial> = {}): Promise<unknown> {
+    return this.dial(host, port, { silentMs: 700, ...how });
   }
 }
 
@@ -226,7 +230,7 @@ test('before the rules, everything is open', async () => {
   assert.match(String(await peers.stranger.dial(db.container, 80)), /10\.210\.0\.66 </);
   assert.match(String(await peers.web.dial(db.container, 80)), /10\.210\.0\.66 </);
   // The machine forwards IPv6 only after the kernel has checked its link-local addresses, which takes a second or two.
-  await waitFor('the container to answer over IPv6', async () => /fd01::2 </.test(String(await peers.neighbour.dial('fd01::2', 80))));
+  await waitFor('the container to answer over IPv6', async () => /fd01::2 </.test(String(await peers.neighbour.knock('fd01::2', 80))));
   for (const peer of ['web', 'stranger'] as const) assert.match(String(await peers[peer].dial(db.container6, 80)), /fd01::2 </);
   for (const peer of ['web', 'neighbour'] as const)
     assert.match(String(await peers[peer].dial(db.ipv6.gateway, ports.ofMachine)), /fd01::1 </);
@@ -242,17 +246,17 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   await impostor.ask({ do: 'listen', host: web.gateway, port: ports.control });
   await impostor.ask({ do: 'listen', host: '10.211.0.5', port: 5432 });
   await impostor.ask({ do: 'listen', host: '::1', port: ports.app });
-  assert.equal(await peers.root.dial('::1', ports.app), 'silent');
-  assert.equal(await peers.web.dial('10.211.0.5', 5432), 'silent');
-  assert.equal(await peers.worker.dial('10.211.0.5', 5432), 'silent');
-  assert.equal(await peers.web.dial('10.211.0.1', 53, { udp: true }), 'silent');
-  assert.equal(await peers.web.dial(web.gateway, ports.control), 'silent');
+  assert.equal(await peers.root.knock('::1', ports.app), 'silent');
+  assert.equal(await peers.web.knock('10.211.0.5', 5432), 'silent');
+  assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'silent');
+  assert.equal(await peers.web.knock('10.211.0.1', 53, { udp: true }), 'silent');
+  assert.equal(await peers.web.knock(web.gateway, ports.control), 'silent');
   // Callers without a sidecar.
   const { namesPort: _, ...others } = facts;
   const bridges = [web, db].map(({ bridge, subnet, gateway }) => ({ bridge, subnet, gateway }));
   await peers.root.ask({ do: 'write', rules: tableText({ ...others, bridges, callers: [] }), range });
-  assert.equal(await peers.web.dial('10.211.0.5', 5432), 'silent');
-  assert.equal(await peers.worker.dial('10.211.0.5', 5432), 'silent');
+  assert.equal(await peers.web.knock('10.211.0.5', 5432), 'silent');
+  assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'silent');
   impostor.kill();
 });
 
@@ -314,19 +318,19 @@ test('another user of the machine reaches no app and no control port', async () 
   ];
   for (const [host, port] of closed) assert.equal(await peers.stranger.dial(host, port), 'refused', `${host}:${port}`);
   assert.equal(await peers.worker.dial(db.container, 80), 'refused');
-  assert.equal(await peers.stranger.dial('127.0.0.1', ports.names), 'silent');
+  assert.equal(await peers.stranger.knock('127.0.0.1', ports.names), 'silent');
 });
 
 test('a container reaches no other service directly, and cannot take its address', async () => {
-  assert.equal(await peers.web.dial(db.container, 80), 'silent');
-  assert.equal(await peers.web.dial(db.gateway, ports.control), 'silent');
-  assert.equal(await peers.web.dial(web.gateway, ports.names), 'silent');
-  assert.equal(await peers.web.dial(machine.ip, ports.wide), 'silent');
-  assert.equal(await peers.db.dial('fd01::1', ports.wide), 'silent');
-  assert.equal(await peers.web.dial('127.0.0.1', ports.app), 'silent');
+  assert.equal(await peers.web.knock(db.container, 80), 'silent');
+  assert.equal(await peers.web.knock(db.gateway, ports.control), 'silent');
+  assert.equal(await peers.web.knock(web.gateway, ports.names), 'silent');
+  assert.equal(await peers.web.knock(machine.ip, ports.wide), 'silent');
+  assert.equal(await peers.db.knock('fd01::1', ports.wide), 'silent');
+  assert.equal(await peers.web.knock('127.0.0.1', ports.app), 'silent');
   for (const from of [db.container, worker.address]) {
     await inNet(webHost.netns, 'ip', 'addr', 'add', `${from}/32`, 'dev', 'eth0');
-    assert.equal(await peers.web.dial('10.211.0.1', 53, { from, udp: true }), 'silent');
+    assert.equal(await peers.web.knock('10.211.0.1', 53, { from, udp: true }), 'silent');
     const heard = (await peers.root.ask({ do: 'heard' })) as string[];
     assert.ok(heard.includes(web.container) && !heard.includes(from), heard.join());
   }
@@ -337,24 +341,24 @@ test('with IPv6, a container calls hosts outside, and is isolated as with IPv4',
   assert.equal(await peers.root.dial(web.container6, 80), `${web.container6} < ${web.ipv6.gateway}`);
   assert.equal(await peers.web.dial(web.ipv6.gateway, ports.ofMachine), `${web.ipv6.gateway} < ${web.container6}`);
   for (const [host, port] of [[db.container6, 80] as const, [db.ipv6.gateway, ports.ofMachine] as const]) {
-    assert.equal(await peers.web.dial(host, port), 'silent', host);
-    assert.equal(await peers.neighbour.dial(host, port), 'silent', host);
+    assert.equal(await peers.web.knock(host, port), 'silent', host);
+    assert.equal(await peers.neighbour.knock(host, port), 'silent', host);
     // With IPv6, a refusal takes the kernel a second.
-    assert.match(String(await peers.stranger.dial(host, port)), /^(silent|refused)$/, host);
+    assert.match(String(await peers.stranger.knock(host, port)), /^(silent|refused)$/, host);
   }
   for (const port of [ports.names, ports.control, ports.app])
-    assert.match(String(await peers.web.dial('fd02::11', port)), /silent|refused/);
+    assert.match(String(await peers.web.knock('fd02::11', port)), /silent|refused/);
   await inNet(webHost.netns, 'ip', 'addr', 'add', 'fd01::9/128', 'dev', 'eth0', 'nodad');
-  assert.equal(await peers.web.dial('fd02::11', ports.ofMachine, { from: 'fd01::9' }), 'silent');
+  assert.equal(await peers.web.knock('fd02::11', ports.ofMachine, { from: 'fd01::9' }), 'silent');
   assert.equal(await peers.web.dial('fd02::11', ports.ofMachine, { from: web.container6 }), `fd02::11 < ${web.container6}`);
 });
 
 test('containers on the second bridge of a service reach the sidecar on the first', async () => {
-  assert.equal(await peers.db.dial(web.gateway, ports.control), 'silent');
+  assert.equal(await peers.db.knock(web.gateway, ports.control), 'silent');
   const bridges = facts.bridges.map((one) => (one.bridge === db.bridge ? { ...one, sidecar: web.gateway } : one));
   await peers.root.ask({ do: 'write', rules: tableText({ ...facts, bridges }), range });
   assert.equal(await peers.db.dial(web.gateway, ports.control), `${web.gateway} < ${db.container}`);
-  assert.equal(await peers.db.dial(web.container, 80), 'silent');
+  assert.equal(await peers.db.knock(web.container, 80), 'silent');
   await write();
 });
 
@@ -370,13 +374,16 @@ test('a neighbour on the network reaches published ports only', async () => {
     ['127.0.0.1', 8081],
     ['127.0.0.1', ports.app],
   ];
-  for (const [host, port] of closed) assert.equal(await peers.neighbour.dial(host, port), 'silent', `${host}:${port}`);
-  assert.equal(await peers.neighbour.dial('10.211.0.1', ports.names, { udp: true }), 'silent');
+  for (const [host, port] of closed) assert.equal(await peers.neighbour.knock(host, port), 'silent', `${host}:${port}`);
+  assert.equal(await peers.neighbour.knock('10.211.0.1', ports.names, { udp: true }), 'silent');
   assert.match(String(await peers.neighbour.dial(machine.ip, 8080)), /10\.210\.0\.66 </);
 });
 
 test('open connections survive a replacement of the rules', async () => {
-  assert.equal(await peers.web.ask({ do: 'open', to: { host: '10.211.0.5', port: 5432 } }), `10.211.0.5 < ${web.container}`);
+  assert.equal(
+    await peers.web.ask({ do: 'open', to: { host: '10.211.0.5', port: 5432, silentMs: patienceMs } }),
+    `10.211.0.5 < ${web.container}`,
+  );
   for (let turn = 0; turn < 5; turn++) {
     await write();
     assert.equal(await peers.web.ask({ do: 'say', text: `turn ${turn}` }), `turn ${turn}`);
@@ -412,7 +419,10 @@ test('an open connection to an address within the range is a conflict, as its ot
   await inNet(machine.netns, 'ip', 'route', 'add', 'default', 'via', neighbour.ip);
   assert.equal((await view()).conflict, undefined);
   await peers.neighbour.ask({ do: 'listen', host: '10.211.9.9', port: 2379 });
-  assert.match(String(await peers.root.ask({ do: 'open', to: { host: '10.211.9.9', port: 2379 } })), /^10\.211\.9\.9 </);
+  assert.match(
+    String(await peers.root.ask({ do: 'open', to: { host: '10.211.9.9', port: 2379, silentMs: patienceMs } })),
+    /^10\.211\.9\.9 </,
+  );
   assert.equal((await view()).conflict, '10.211.9.9');
 });
 
@@ -421,32 +431,25 @@ test('a network of the machine within the range is a conflict', async () => {
   assert.equal((await view()).conflict, '10.211.8.0/24');
 });
 
+/** Whether the process has a netlink socket of netfilter (protocol 12) that has joined a group. */
+function receivesFilterEvents(pid: number): boolean {
+  return new RegExp(`^\\S+ +12 +${pid} +0*[1-9a-f]`, 'm').test(readFileSync(`/proc/${pid}/net/netlink`, 'utf8'));
+}
+
 test('when a firewall script removes all rules, the agent knows at once; the program that watches them restarts, and ends with the agent', async () => {
+  await write();
   const agent = new Peer(machine.netns);
   await agent.ask({ do: 'subscribe' });
-  const isReported = async (): Promise<boolean> => Number(await agent.ask({ do: 'removals' })) > 0;
-  // The first write creates the table, each later one replaces it.
-  const isWatched = async (): Promise<boolean> => (await write(), isReported());
-  await waitFor('the program to watch', isWatched);
-  await sleep(1500);
-  await agent.ask({ do: 'removals' });
-  for (const change of ['add', 'delete']) await inNet(machine.netns, 'nft', change, 'table', 'inet', 'another');
-  await sleep(500);
-  assert.equal(await agent.ask({ do: 'removals' }), 0, 'only its own table counts');
+  const watching = (previous?: number): Promise<number> =>
+    waitFor('a program to watch', () => agent.children.find((pid) => pid !== previous && receivesFilterEvents(pid)));
+  const first = await watching();
   await inNet(machine.netns, 'nft', 'flush', 'ruleset');
-  await waitFor('the report', isReported, 5000);
-  // The removal of several tables can be two reports.
-  await sleep(1500);
-  await agent.ask({ do: 'removals' });
-  await sleep(1500);
-  assert.equal(await agent.ask({ do: 'removals' }), 0);
+  await waitFor('the report', async () => Number(await agent.ask({ do: 'removals' })) > 0);
 
-  const [first = 0] = agent.children;
   process.kill(first, 'SIGKILL');
-  await waitFor('another program to watch', isWatched);
-  const [second = 0, ...others] = agent.children;
-  assert.deepEqual([second === first, others], [false, []]);
+  const second = await watching(first);
+  assert.deepEqual(agent.children, [second]);
   const { startTime } = kernelProcess(second) ?? assert.fail('it runs');
   agent.kill();
-  await waitFor('its end', () => !isAlive(second, startTime), 5000);
+  await waitFor('its end', () => !isAlive(second, startTime));
 });

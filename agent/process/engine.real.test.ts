@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } fro
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#runtime/system/files.ts';
 import { createStateFiles } from '#runtime/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
@@ -80,12 +80,12 @@ test('a health check runs as the user of the app and within its limits', async (
   const spec = { name: 'checked', command: '/bin/sleep', args: ['600'], env: {}, ...limits };
   const { pid } = await starter.start(spec);
   try {
-    const result = await starter.check(spec, ['/bin/sh', '-c', 'id -u; id -G; cat /proc/self/cgroup; exit 1'], 10_000);
+    const result = await starter.check(spec, ['/bin/sh', '-c', 'id -u; id -G; cat /proc/self/cgroup; exit 1'], patienceMs);
     assert.equal(result?.output, `65534\n65534\n${readFileSync(`/proc/${pid}/cgroup`, 'utf8')}`);
     const free = { ...spec, name: 'free' };
     const { memoryBytes: _limit, ...unlimited } = free;
     await starter.start(unlimited);
-    assert.equal((await starter.check(unlimited, ['/bin/sh', '-c', 'id -u; id -G; exit 1'], 10_000))?.output, '65534\n65534\n');
+    assert.equal((await starter.check(unlimited, ['/bin/sh', '-c', 'id -u; id -G; exit 1'], patienceMs))?.output, '65534\n65534\n');
   } finally {
     for (const name of ['checked', 'free']) {
       await starter.stop(name, 'SIGKILL', 0);
@@ -106,7 +106,7 @@ test('the variables of an app with limits run no code as root', async (t) => {
   const spec = { name: 'traced', command: '/bin/sleep', args: ['600'], env, memoryBytes: 64 * 2 ** 20, uid: 65_534, gid: 65_534 };
   await starter.start(spec);
   try {
-    assert.equal(await starter.check(spec, ['/bin/true'], 10_000), undefined);
+    assert.equal(await starter.check(spec, ['/bin/true'], patienceMs), undefined);
     const owners = readdirSync(traces).map((file) => statSync(join(traces, file)).uid);
     assert.deepEqual(owners, [65_534, 65_534]);
   } finally {

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { after, before, describe, it } from 'node:test';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#runtime/system/files.ts';
 import { createStateFiles } from '#runtime/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
@@ -107,6 +107,8 @@ engineConformance('process', () => ({
 describe('processes', () => {
   it('saves the exit code for the next agent if requested; a stop signal reaches the program itself', async () => {
     const first = starter();
+    // The time of a file is coarser than the clock.
+    const earliest = Date.now() - 1000;
     const script = 'trap "echo ending; exit 9" TERM; echo begun >&2; while :; do sleep 0.05; done';
     for (const [name, line] of [
       ['once-exit', 'echo hello; exit 7'],
@@ -117,7 +119,7 @@ describe('processes', () => {
     const ended = async (name: string) => (await starter().list()).find((one) => one.name === name && one.state === 'exited');
     await waitFor('the program to have begun', async () => /begun/.test((await starter().output('once-stop')).text));
     // The starter of another agent, which is not the parent of the processes.
-    await starter().stop('once-stop', 'SIGTERM', 10);
+    await starter().stop('once-stop', 'SIGTERM', patienceMs / 1000);
     for (const [name, code] of [
       ['once-exit', 7],
       ['once-signal', 137],
@@ -126,7 +128,7 @@ describe('processes', () => {
       await waitFor(`${name} to end`, async () => (await ended(name)) !== undefined);
       const found = await ended(name);
       assert.deepEqual([name, found?.exitCode], [name, code]);
-      assert.ok(Math.abs((found?.endedAt ?? 0) - Date.now()) < 60_000);
+      assert.ok(found?.endedAt !== undefined && found.endedAt >= earliest && found.endedAt <= Date.now() + 1000);
     }
     assert.deepEqual(await starter().output('once-exit'), { text: 'hello\n', cut: false });
     assert.match((await starter().output('once-stop')).text, /^begun\n.*ending\n$/s);
@@ -174,6 +176,8 @@ describe('processes', () => {
   });
 
   it('finds the process of an agent that died between the fork and its record', async () => {
+    // The kernel's time of the boot has whole seconds.
+    const earliest = Date.now() - 2000;
     const running = await starter().start(shell('torn', 'sleep 600'));
     const file = join(dataDir, 'processes', 'torn.json');
     const {
@@ -186,7 +190,7 @@ describe('processes', () => {
     const next = starter();
     const again = await next.start(shell('torn', 'sleep 600'));
     assert.deepEqual([again.pid, again.startTime], [running.pid, running.startTime]);
-    assert.ok(Math.abs(again.startedAt - running.startedAt) < 2_000);
+    assert.ok(again.startedAt > earliest && again.startedAt < running.startedAt + 2000);
     await next.stop('torn', 'SIGKILL', 0);
     await next.remove('torn');
   });
@@ -294,10 +298,13 @@ describe('processes', () => {
     const one = starter();
     const subscription = one.subscribe(() => undefined);
     try {
-      await one.start(shell('chatty', 'head -c 20000000 /dev/zero; echo; echo one; sleep 2; echo two; sleep 600'));
+      const shortened = join(dataDir, 'shortened');
+      const script = `head -c 20000000 /dev/zero; echo; echo one; until [ -e ${shortened} ]; do sleep 0.05; done; echo two; sleep 600`;
+      await one.start(shell('chatty', script));
       const size = () => statSync(join(dataDir, 'processes', 'chatty.log')).size;
       await waitFor('the log to be full', () => size() > 20_000_000 || existsSync(join(dataDir, 'processes', 'chatty.log.1')));
       await waitFor('the log to be short', () => size() < 100);
+      writeFileSync(shortened, '');
       await waitFor('its last word', async () => (await one.output('chatty')).text.endsWith('one\ntwo\n'));
       assert.ok(size() < 100, 'it writes on at the end');
     } finally {
@@ -376,7 +383,7 @@ describe('processes', () => {
     writeFileSync(envFile, 'TOKEN=hush', { mode: 0o600 });
     const one = engine('node-1');
     const id = await one.create({ ...spec, env: { MODE: 'demo' }, envFile });
-    const check = (script: string, timeoutMs = 10_000) => one.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
+    const check = (script: string, timeoutMs = patienceMs) => one.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
     assert.deepEqual(await check('exit 0'), { output: 'the app does not run' });
     await one.start(id);
     try {
@@ -386,10 +393,13 @@ describe('processes', () => {
       const hasOwnSession = 'read -r pid _ _ _ _ session _ </proc/$$/stat; test "$pid" = "$session"';
       assert.equal(await check(hasOwnSession), undefined, 'else it could use a terminal of the agent');
       assert.equal(await check('PHOTONCLOUD_CHECK=other sleep 610 &'), undefined);
-      const slow = await check('echo wait; setsid sleep 611 & PHOTONCLOUD_CHECK=other sleep 612 & wait', 500);
+      const slow = await waitFor('a check that has begun within its timeout', async () => {
+        const result = await check('setsid sleep 611 & PHOTONCLOUD_CHECK=other sleep 612 & echo wait; wait', 500);
+        return result?.output !== 'no result within 500 ms\n' && result;
+      });
       assert.deepEqual(slow, { output: 'no result within 500 ms\nwait\n', timeoutMs: 500 });
       await waitFor('its processes to end', () => processesNaming('PHOTONCLOUD_CHECK').length === 0);
-      await assert.rejects(one.check?.('checked-1', ['no-such-program'], 1000) ?? Promise.resolve(), /no-such-program/);
+      await assert.rejects(one.check?.('checked-1', ['no-such-program'], patienceMs) ?? Promise.resolve(), /no-such-program/);
     } finally {
       await one.remove(id);
     }

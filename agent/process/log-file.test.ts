@@ -1,10 +1,10 @@
 // The files with the output of processes: as followers read them while they are written, shortened and removed.
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { setTimeout as pause } from 'node:timers/promises';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#runtime/time/clock.ts';
 import type { LogItem, LogQuery } from '#pki/api/agent-protocol.ts';
 import { LogFiles } from './log-file.ts';
@@ -27,10 +27,8 @@ const textOf = (items: readonly LogItem[]): string[] => items.map((item) => ('te
 test('a reader continues after any line, and gets the last lines or those since a time', async () => {
   const lines = Array.from({ length: 30_000 }, (_, at) => `line ${at}`);
   write('one', `${lines.slice(0, 20_000).join('\n')}\n`);
+  utimesSync(join(dir, 'one.log'), 1, 1);
   await files.look('one');
-  await pause(20);
-  const betweenMs = Date.now();
-  await pause(20);
   write('one', `${lines.slice(20_000).join('\n')}\nno newline`);
   await files.look('one');
   const all = await read('one');
@@ -40,7 +38,7 @@ test('a reader continues after any line, and gets the last lines or those since 
     assert.ok(item && 'at' in item);
     assert.deepEqual(textOf((await read('one', { after: item.at })).slice(0, 1)), [lines[at + 1]]);
   }
-  assert.deepEqual(textOf(await read('one', { sinceMs: betweenMs })), [...lines.slice(20_000), 'no newline']);
+  assert.deepEqual(textOf(await read('one', { sinceMs: 2000 })), [...lines.slice(20_000), 'no newline']);
   for (const tail of [1, 2, 25_000]) assert.deepEqual(textOf(await read('one', { tail })), [...lines, 'no newline'].slice(-tail));
   assert.equal(await files.read('none', { follow: false }, signal), undefined);
 });
@@ -73,7 +71,7 @@ test('followers get every line of a file that is shortened and removed; a reader
     const lines = Array.from({ length: 10_000 }, (_, at) => `part ${part} line ${at} ${'x'.repeat(900)}`);
     for (let at = 0; at < lines.length; at += 1000) write('long', `${lines.slice(at, at + 1000).join('\n')}\n`);
     wanted.push(...lines);
-    while (found.length < wanted.length) await pause(10);
+    await waitFor('the lines', () => found.length >= wanted.length && late.length > 0);
     await files.look('long');
   }
   assert.ok(existsSync(join(dir, 'long.log.1')) && statSync(join(dir, 'long.log')).size < 2 ** 24);

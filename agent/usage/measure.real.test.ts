@@ -49,8 +49,8 @@ function specOf(instance: string, change: Partial<UnitSpec>): UnitSpec {
   };
 }
 
-/** Waits until the unit uses about half a processor and 50 MB. */
-async function untilHalfUsed(driver: Driver, unit: Unit, change: Partial<Unit> = {}): Promise<InstanceLoad> {
+/** Waits until the unit uses about 50 MB and a tenth of a processor, which it also gets on a busy machine. */
+async function untilUsed(driver: Driver, unit: Unit, change: Partial<Unit> = {}): Promise<InstanceLoad> {
   const measure = createMeasure(dataDir, new DockerStats(handle.agentSocketPath));
   const meter = new UsageMeter({ clock: systemClock, measure, resources: {} });
   const assignment = assignmentOf(unit.labels.instance, { run: { driver } });
@@ -58,10 +58,10 @@ async function untilHalfUsed(driver: Driver, unit: Unit, change: Partial<Unit> =
   meter.follow([
     { name: `web/${unit.labels.instance}`, assignment, origin: 'assigned', unit: { known: true, value }, memory: {}, outage: 'none' },
   ]);
-  return waitFor('half a processor and 50 MB', async () => {
+  return waitFor('a tenth of a processor and 50 MB', async () => {
     const [load] = (await meter.load()).instances;
     const { cpu_millicores: cpu = 0, memory_bytes: memory = 0 } = load ?? {};
-    assert.ok(load && cpu > 350 && cpu < 650 && memory > 45e6 && memory < 65e6, JSON.stringify(load));
+    assert.ok(load && cpu > 70 && cpu < 130 && memory > 45e6 && memory < 65e6, JSON.stringify(load));
     return load;
   });
 }
@@ -72,21 +72,21 @@ async function started(engine: Engine, spec: UnitSpec): Promise<Unit> {
   return found ?? assert.fail('it does not run');
 }
 
-test('a container that uses half a processor and 50 MB is measured as such, also if only the engine can reach it', async () => {
+test('a container that uses a tenth of a processor and 50 MB is measured as such, also if only the engine can reach it', async () => {
   const network = {
     appAddr: '127.0.0.1',
-    networkPool: `10.${224 + (process.pid % 8)}.0.0/16`,
+    networkPool: '10.224.0.0/16',
     networkPrefix: 28,
     filesDirectory: '/nowhere',
   };
   const engine = createDockerEngine({ ...ids, ...network, socketPath: handle.agentSocketPath });
   const script = '/busybox head -c 50000000 /dev/zero >/dev/shm/data; while :; do :; done';
   const command = ['/busybox', 'sh', '-c', script];
-  const unit = await started(engine, specOf('web-0', { image: benchImage, command, cpuMillicores: 500, memoryBytes: 100_000_000 }));
+  const unit = await started(engine, specOf('web-0', { image: benchImage, command, cpuMillicores: 100, memoryBytes: 100_000_000 }));
   try {
-    const { network_received_bytes_per_s: received, disk_read_bytes_per_s: read } = await untilHalfUsed('docker', unit);
+    const { network_received_bytes_per_s: received, disk_read_bytes_per_s: read } = await untilUsed('docker', unit);
     assert.ok(received !== undefined && read !== undefined, 'its network and disks are known');
-    await untilHalfUsed('docker', unit, { pid: process.pid });
+    await untilUsed('docker', unit, { pid: process.pid });
   } finally {
     await engine.remove(unit.id);
   }
@@ -95,12 +95,12 @@ test('a container that uses half a processor and 50 MB is measured as such, also
 test('the usage of a process without limits includes its children', async () => {
   const files = createStateFiles(diskFiles, new TestLog(), Date.now);
   const engine = createProcessEngine({ ...ids, dataDir, files, starter: createProcessStarter({ dataDir, files }) });
-  // Pauses only while it has used more than half of the time, counting the time of its system calls.
+  // Pauses only while it has used more than a tenth of the time, counting the time of its system calls.
   const work = `use POSIX (); $d = "a"; $d x= 50e6; ($start) = POSIX::times();
-    while (1) { ($now, $user, $system) = POSIX::times(); select(undef, undef, undef, 0.02) if 2 * ($user + $system) > $now - $start }`;
+    while (1) { ($now, $user, $system) = POSIX::times(); select(undef, undef, undef, 0.02) if 10 * ($user + $system) > $now - $start }`;
   const unit = await started(engine, specOf('web-1', { command: ['/bin/sh', '-c', 'perl -e "$0" & wait', work] }));
   try {
-    const { network_received_bytes_per_s: received } = await untilHalfUsed('process', unit);
+    const { network_received_bytes_per_s: received } = await untilUsed('process', unit);
     assert.equal(received, undefined, 'it shares the network of the machine');
   } finally {
     await engine.remove(unit.id);

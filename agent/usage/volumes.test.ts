@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
@@ -105,7 +106,7 @@ test('a directory is measured with its content, and one that does not exist is u
   try {
     await writeFile(join(dir, 'file'), Buffer.alloc(300_000, 1));
     const missing = join(dir, 'missing');
-    const sizes = await new DirectorySizes(systemClock).read([dir, missing], 10_000);
+    const sizes = await new DirectorySizes(systemClock).read([dir, missing], patienceMs);
     assert.ok((sizes.get(dir)?.bytes ?? 0) >= 300_000);
     assert.deepEqual([sizes.has(missing), sizes.get(missing)?.bytes], [true, undefined]);
   } finally {

@@ -10,6 +10,8 @@ export interface Dial {
   /** Own address. */
   from?: string;
   udp?: boolean;
+  /** Time after which the connection counts as silent. */
+  silentMs: number;
 }
 
 export type Request =
@@ -27,7 +29,6 @@ export type Request =
   | { do: 'write'; rules: string; range?: string }
   | { do: 'remove'; range: string };
 
-const silentMs = 700;
 const [table = '', uid] = process.argv.slice(2);
 const filter = createPacketFilter(table);
 let open: Socket | undefined;
@@ -56,7 +57,7 @@ function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promis
 }
 
 /** The greeting; `refused`, or `silent` if there is no answer. */
-function dial({ host, port, from, udp }: Dial, keep = false): Promise<string> {
+function dial({ host, port, from, udp, silentMs }: Dial, keep = false): Promise<string> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => finish('silent'), silentMs);
     const finish = (text: string): void => {
@@ -84,11 +85,7 @@ function dial({ host, port, from, udp }: Dial, keep = false): Promise<string> {
 
 function say(text: string): Promise<string> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve('silent'), silentMs);
-    open?.once('data', (answer) => {
-      clearTimeout(timer);
-      resolve(answer.toString());
-    });
+    open?.once('data', (answer) => resolve(answer.toString())).once('close', () => resolve('closed'));
     open?.write(text);
   });
 }

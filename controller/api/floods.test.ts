@@ -6,8 +6,7 @@ import { request, type RequestOptions } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
 import { text } from 'node:stream/consumers';
-import { setTimeout as pause } from 'node:timers/promises';
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { silentLog } from '#runtime/log.ts';
@@ -102,12 +101,17 @@ test('thousands of silent connections from three addresses lock out neither a no
 test('silent connections from hundreds of addresses end no request of a person', async () => {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem, fingerprintSha256: fingerprint_sha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
+  const live = '{"live":true}\n';
+  const responses: ServerResponse[] = [];
   const agent = await openHttpsListener({
     listen: '127.0.0.1:0',
     context: { cert: certPem, key: keyPem },
     timeoutMs: patienceMs,
     most: 100,
-    onRequest: async (_, response) => void response.write('{"live":true}\n'),
+    onRequest: async (_, response) => {
+      responses.push(response);
+      response.write(live);
+    },
     onDropped: () => undefined,
     next: '',
   });
@@ -123,11 +127,11 @@ test('silent connections from hundreds of addresses end no request of a person',
   let flood: Socket[] = [];
   try {
     await Promise.all(open.map((one) => one.next()));
-    let ended = 0;
-    for (const one of open) void one.next().catch(() => ended++);
     flood = await silent(2200, 200);
-    await pause(500);
-    assert.equal(ended, 0);
+    // The API accepts this connection after those of the flood.
+    assert.equal(await ask({ path: '/v1/ca', localAddress: '127.0.1.1' }), 200);
+    for (const response of responses) response.write(live);
+    for (const one of open) assert.deepEqual((await one.next()).value, [{ live: true }]);
   } finally {
     gone.abort();
     for (const socket of flood) socket.destroy();

@@ -1,5 +1,6 @@
 // callService against a server that answers as a mesh agent does.
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
@@ -29,6 +30,13 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
   );
   assert.ok(thrown instanceof PhotonError, String(thrown));
   return thrown.code;
+}
+
+/** A signal that aborts when the server has the request, which it never answers. */
+function abortedOnArrival(): AbortSignal {
+  const stop = new AbortController();
+  handler = () => stop.abort();
+  return stop.signal;
 }
 
 const echo = (req: IncomingMessage, res: ServerResponse): void => {
@@ -99,7 +107,7 @@ describe('callService', () => {
   it('times out; can be cancelled before and while the body is read', async () => {
     handler = () => undefined;
     assert.equal(await codeOf(callService('creditservice', '/', { mesh, timeoutMs: 30 })), 'timeout');
-    assert.equal(await codeOf(callService('creditservice', '/', { mesh, signal: AbortSignal.timeout(30) })), 'aborted');
+    assert.equal(await codeOf(callService('creditservice', '/', { mesh, signal: abortedOnArrival() })), 'aborted');
     assert.equal(await codeOf(callService('creditservice', '/', { mesh, signal: AbortSignal.abort() })), 'aborted');
     handler = (_req, res) => void res.write('begin');
     const stop = new AbortController();
@@ -166,13 +174,19 @@ describe('callService', () => {
     assert.deepEqual(seen, ['POST', 'GET']);
   });
 
-  it('a restarting mesh agent is retried', async () => {
+  it('a restarting mesh agent is retried', async (context) => {
     const port = (server.address() as AddressInfo).port;
     handler = (_req, res) => void res.end('back');
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));
+    const refused = Promise.withResolvers<void>();
+    const onError = (message: unknown): void => {
+      if ((message as { error: NodeJS.ErrnoException }).error.code === 'ECONNREFUSED') refused.resolve();
+    };
+    subscribe('http.client.request.error', onError);
+    context.after(() => unsubscribe('http.client.request.error', onError));
     const call = callService('creditservice', '/', { mesh, retries: 6 });
-    await new Promise((resolve) => setTimeout(resolve, 60));
+    await Promise.race([refused.promise, call]);
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
     assert.equal(await (await call).text(), 'back');
   });
@@ -219,8 +233,7 @@ describe('meshFetch', () => {
   it('fails as callService does, also when aborted', async () => {
     handler = (_req, res) => void res.writeHead(404, { 'x-photoncloud-error': 'unknown_service' }).end('none\n');
     assert.equal(await codeOf(meshFetch('http://nosuch/')), 'mesh_unknown_service');
-    handler = () => undefined;
-    assert.equal(await codeOf(meshFetch('http://creditservice/', { signal: AbortSignal.timeout(30) })), 'aborted');
+    assert.equal(await codeOf(meshFetch('http://creditservice/', { signal: abortedOnArrival() })), 'aborted');
     assert.equal(await codeOf(meshFetch('https://creditservice/')), 'invalid_argument');
   });
 });

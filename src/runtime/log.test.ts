@@ -36,7 +36,7 @@ test('a full disk loses log lines, and nothing throws', () => {
     import { createLog } from ${JSON.stringify(new URL('./log.ts', import.meta.url).href)};
     const log = createLog({ name: 'x', format: 'json', level: 'info' });
     log.info({}, 'one'); log.info({}, 'two');
-    setTimeout(() => process.stdout.write('continued'), 50);`;
+    process.once('beforeExit', () => process.stdout.write('continued'));`;
   const full = openSync('/dev/full', 'w');
   const { stdout, status } = spawnSync(process.execPath, ['--input-type=module-typescript', '-e', code], {
     stdio: ['ignore', 'pipe', full],

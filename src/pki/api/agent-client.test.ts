@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import type { PhotonError } from '#model/errors.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -12,17 +13,18 @@ import { type AgentRequest, openChannel, readItems } from './agent-client.ts';
 const { privateKey, privateKeyPem: keyPem } = generateKey();
 const { certPem, fingerprintSha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
 let answer = '';
+let onAnswered: (() => void) | undefined;
 let server: Server;
 let request: AgentRequest;
 
 before(async () => {
   server = createServer({ cert: certPem, key: keyPem }, (socket) => {
-    socket.on('error', () => undefined).once('data', () => socket.write(answer));
+    socket.on('error', () => undefined).once('data', () => socket.write(answer, () => onAnswered?.()));
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   const node = { name: 'the agent', host: '127.0.0.1', port, certificates: [fingerprintSha256] };
-  request = { server: node, own: { certPem, keyPem }, path: '/', signal: new AbortController().signal, answerMs: 200 };
+  request = { server: node, own: { certPem, keyPem }, path: '/', signal: new AbortController().signal };
 });
 
 after(() => server.close());
@@ -30,7 +32,7 @@ after(() => server.close());
 /** The connection must end too. */
 async function failure(ask: () => Promise<unknown>): Promise<string> {
   const connected = once(server, 'secureConnection') as Promise<[TLSSocket]>;
-  const closed = connected.then(([socket]) => once(socket.resume(), 'close', { signal: AbortSignal.timeout(5000) }));
+  const closed = connected.then(([socket]) => once(socket.resume(), 'close'));
   const reason = await ask().then(
     () => 'none',
     (error: PhotonError) => `${error.code}: ${error.message}`,
@@ -41,12 +43,24 @@ async function failure(ask: () => Promise<unknown>): Promise<string> {
 
 const both = [() => openChannel(request), () => readItems(request).next()];
 
-test('a node that does not answer, or does not end its refusal, delays the caller no longer than the time limit', async () => {
+test('a node that does not answer, or does not end its refusal, delays the caller no longer than the time limit', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const lateFailure = async (ask: () => Promise<unknown>): Promise<string> => {
+    const answered = new Promise<void>((resolve) => (onAnswered = resolve));
+    const over = new AbortController();
+    const reason = failure(ask).finally(() => over.abort());
+    await answered;
+    while (!over.signal.aborted) {
+      await turn();
+      context.mock.timers.tick(10_000);
+    }
+    return reason;
+  };
   for (const ask of both) {
     answer = '';
-    assert.equal(await failure(ask), 'api_unreachable: no answer from the agent: timed out after 0.2 s');
+    assert.equal(await lateFailure(ask), 'api_unreachable: no answer from the agent: timed out after 10 s');
     answer = 'HTTP/1.1 403 Forbidden\r\nContent-Length: 100\r\n\r\n{';
-    assert.equal(await failure(ask), 'policy_refused: the agent answered 403: it gave no reason');
+    assert.equal(await lateFailure(ask), 'policy_refused: the agent answered 403: it gave no reason');
   }
 });
 

@@ -6,6 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#runtime/time/clock.ts';
 import { PhotonError } from '#model/errors.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
@@ -59,13 +60,13 @@ describe('signer', () => {
       clusterId: 'demo',
       nodeId: 'node-1',
       clock: systemClock,
-      timeoutMs: 3000,
+      timeoutMs: patienceMs,
       ...extra,
     };
     return createSigner(options);
   };
   const sign = (extra: Partial<SignerOptions> = {}, service = 'iam') => signer(extra).sign({ ...(service !== '' && { service }), csrPem });
-  const issued = ({ identity = iam, csr = csrPem, by = authorities, lifetimeMs = 60_000 } = {}) => {
+  const issued = ({ identity = iam, csr = csrPem, by = authorities, lifetimeMs = 3_600_000 } = {}) => {
     const leaf = issueLeaf(by.issuing, { identity, publicKey: readCsr(csr).publicKey, now: Date.now(), lifetimeMs });
     return { cert_pem: leaf.certPem, chain_pem: by.issuing.certPem, bundle_pem: authorities.root.certPem };
   };
@@ -231,7 +232,6 @@ describe('signer', () => {
 
     const failing: [what: string, answer: (response: ServerResponse) => void][] = [
       ['closes the connection', (response) => void response.destroy()],
-      ['does not answer', () => undefined],
       ['is not the leader, or has no authorities', status(503)],
       ['limits its requests', status(429)],
       ['answers without a certificate of ours', (response) => void response.end(JSON.stringify(issued({ by: others })))],
@@ -239,11 +239,18 @@ describe('signer', () => {
     for (const [what, bad] of failing) {
       test(`the first ${what}: the second is asked, once, and its certificate accepted`, () =>
         withControllers([bad, good, good], async (apis, asked) => {
-          const { certPem: got } = await sign({ api: apis, timeoutMs: 1000 });
+          const { certPem: got } = await sign({ api: apis });
           assert.match(got, /BEGIN CERTIFICATE/);
           assert.deepEqual(asked, [0, 1]);
         }));
     }
+
+    test('the first does not answer: the second is asked after the timeout', (context) =>
+      withControllers([() => context.mock.timers.tick(patienceMs), good, good], async (apis, asked) => {
+        context.mock.timers.enable({ apis: ['setTimeout'] });
+        assert.match((await sign({ api: apis })).certPem, /BEGIN CERTIFICATE/);
+        assert.deepEqual(asked, [0, 1]);
+      }));
 
     test('the first is unreachable: the second is asked; once the first is back, it is asked again', async () => {
       const gone = `https://127.0.0.1:1`;

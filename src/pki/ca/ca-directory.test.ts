@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#runtime/time/clock.ts';
 import { silentLog } from '#runtime/log.ts';
 import { type CaDirectory, openCaDirectory } from './ca-directory.ts';
@@ -28,13 +29,10 @@ async function opened(...generations: Authorities[]): Promise<{ caDir: string; d
   return { caDir, directory, changes: () => changes };
 }
 
-/** Waits until the directory was read again, on the real disk. */
-async function reread(directory: CaDirectory, until: () => boolean): Promise<void> {
-  for (let tries = 0; tries < 200 && !until(); tries++) {
-    await clock.advance(3000);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  assert.ok(until(), directory.caIds().join());
+/** Lets the directory be read again, on the real disk. The next timer is set after that. */
+async function reread(): Promise<void> {
+  await clock.advance(clock.untilNext() ?? assert.fail('no read is due'));
+  await waitFor('the end of the read', () => clock.pending > 0);
 }
 
 test('signs only with the CA that the store names, once the record is known', async () => {
@@ -76,14 +74,15 @@ test('finds a generation that is copied into the directory, once it is complete,
   const dir = await saveAuthorities(caDir, second);
   await rm(join(dir, 'issuing.key'));
   await saveAuthorities(caDir, made(0, 'other'));
-  for (let pass = 0; pass < 3; pass++) await clock.advance(3000);
+  await reread();
   assert.deepEqual(directory.caIds(), [first.issuing.caId]);
   await writeFile(join(dir, 'issuing.key'), String(second.issuing.key.export({ type: 'pkcs8', format: 'pem' })), { mode: 0o600 });
-  await reread(directory, () => directory.caIds().length > 1);
+  await reread();
   assert.deepEqual(directory.caIds(), [first.issuing.caId, second.issuing.caId]);
   assert.equal(changes(), 1);
   await rm(dir, { recursive: true });
-  await reread(directory, () => directory.caIds().length === 1);
+  await reread();
+  assert.deepEqual(directory.caIds(), [first.issuing.caId]);
   directory.close();
 });
 

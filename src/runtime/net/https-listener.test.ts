@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openHttpsListener } from './https-listener.ts';
@@ -14,7 +15,7 @@ test('a refused change of the protocol ends the connection, also if the client k
   const listener = await openHttpsListener({
     listen: '127.0.0.1:0',
     context: { cert, key },
-    timeoutMs: 10_000,
+    timeoutMs: 2 * patienceMs,
     most: 10,
     onRequest: async (_, response) => {
       resolve(response.writeHead(404).end('no'));
@@ -24,7 +25,7 @@ test('a refused change of the protocol ends the connection, also if the client k
   });
   const client = connect({ host: '127.0.0.1', port: listener.address.port, rejectUnauthorized: false, allowHalfOpen: true } as object);
   client.on('error', () => undefined).write('GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n');
-  await once(await answered, 'close', { signal: AbortSignal.timeout(2000) });
+  await once(await answered, 'close', { signal: AbortSignal.timeout(patienceMs) });
   assert.match(String(client.read() ?? (await once(client, 'data'))[0]), /^HTTP\/1\.1 404/);
   client.destroy();
   await listener.close(0);

@@ -9,6 +9,7 @@ import { type AddressInfo, connect, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -47,7 +48,7 @@ async function serve(answers: Answers, create: (listener: RequestListener) => Se
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-function clientOf(logins: object = {}, timeoutMs = 10_000): RegistryClient {
+function clientOf(logins: object = {}, timeoutMs = patienceMs): RegistryClient {
   writeFileSync(join(directory, 'config.json'), JSON.stringify({ auths: logins }));
   return new RegistryClient({ configDirectory: directory, certificatesDirectory: join(directory, 'certs.d'), timeoutMs });
 }
@@ -170,9 +171,9 @@ test('every answer of a hostile registry ends in an error without its text and w
       const timer = setInterval(() => response.write(evil.repeat(pauseMs === 0 ? 100_000 : 1)), pauseMs);
       response.on('close', () => clearInterval(timer));
     };
-  const cases: [what: string, answers: Answers, expected: RegExp][] = [
-    ['silence', () => undefined, /did not answer within 2 s$/],
-    ['a slow trickle', flood(20), /did not answer within 2 s$/],
+  const cases: [what: string, answers: Answers, expected: RegExp, timeoutMs?: number][] = [
+    ['silence', () => undefined, /did not answer within 1 s$/, 1000],
+    ['a slow trickle', flood(20), /did not answer within 1 s$/, 1000],
     ['an endless answer', flood(0), /is unreachable: the response is too long$/],
     ['a cut connection', (request) => request.socket.destroy(), /is unreachable: /],
     ['endless headers', (_, response) => response.writeHead(200, { x: evil.repeat(10_000) }).end(), /is unreachable: /],
@@ -204,11 +205,12 @@ test('every answer of a hostile registry ends in an error without its text and w
     ['a fault', (_, response) => response.writeHead(503).end(evil), /answered 503$/],
   ];
   const registries = await Promise.all(cases.map(([, answers]) => serve(answers)));
-  const client = clientOf(Object.fromEntries(registries.map((registry) => [registry, passwordLogin])), 2000);
+  const logins = Object.fromEntries(registries.map((registry) => [registry, passwordLogin]));
+  const clients = cases.map(([, , , timeoutMs]) => clientOf(logins, timeoutMs));
   await Promise.all(
     cases.map(async ([what, , expected], at) => {
       const registry = registries[at];
-      const error = await client.digestOf(`${registry}/app:1`).then(
+      const error = await (clients[at] as RegistryClient).digestOf(`${registry}/app:1`).then(
         (digest) => assert.fail(`${what}: ${digest}`),
         (thrown: Error) => thrown,
       );

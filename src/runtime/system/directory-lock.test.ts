@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { lockDirectory } from './directory-lock.ts';
 
 test('of several processes at once exactly one gets the lock, even after the last holder was killed', async (t) => {
@@ -16,6 +17,6 @@ test('of several processes at once exactly one gets the lock, even after the las
     assert.equal(held.length, 1);
     assert.equal(await lockDirectory(dir, 'it.socket'), undefined);
     held[0]?.close();
-    while (readdirSync(dir).length > 0) await new Promise((resolve) => setTimeout(resolve, 5));
+    await waitFor('the socket to be removed', () => readdirSync(dir).length === 0);
   }
 });

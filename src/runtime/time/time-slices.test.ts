@@ -1,24 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { Slices } from './time-slices.ts';
 
-test('tasks run in order, a few milliseconds at a time, and timers fire in between', async () => {
+test('tasks run in order, two milliseconds in each turn of the event loop', async (context) => {
   const slices = new Slices();
   const done: number[] = [];
-  const seen: number[] = [];
-  const timer = setInterval(() => seen.push(done.length), 1);
-  const busy = (number: number) => () => {
-    const end = performance.now() + 1;
-    while (performance.now() < end);
-    done.push(number);
-    return number;
-  };
-  const results = await Promise.all(Array.from({ length: 60 }, (_, number) => slices.run(busy(number))));
-  clearInterval(timer);
-  const all = Array.from({ length: 60 }, (_, number) => number);
-  assert.deepEqual([results, done], [all, all]);
-  const steps = seen.map((count, at) => count - (seen[at - 1] ?? 0));
-  assert.ok(seen.length >= 10 && Math.max(...steps) <= 3, `${steps.join()} at a time`);
+  // Each task takes a millisecond.
+  context.mock.method(performance, 'now', () => done.length);
+  const all = [0, 1, 2, 3, 4];
+  const results = Promise.all(all.map((number) => slices.run(() => done.push(number) - 1)));
+  for (const count of [2, 4, 5]) {
+    await turn();
+    assert.deepEqual(done, all.slice(0, count));
+  }
+  assert.deepEqual(await results, all);
 });
 
 test('a failure reaches only the caller of that task, and the other tasks run', async () => {

@@ -91,7 +91,7 @@ soak-mesh: setup build ## Run long tests of the mesh: hostile input for FUZZ_S s
 
 soak-chainfire: setup build ## Run long tests of the embedded store: hostile input for FUZZ_S seconds, 200 kills, 5,000 histories compared with etcd
 	SEED=$(SEED) FUZZ_S=$(FUZZ_S) $(NODE_TEST) src/chainfire/hostile.test.ts
-	SEED=$(SEED) KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
+	KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
 	SEED=$(SEED) RUNS=5000 $(NODE_TEST) src/chainfire/differential.real.test.ts
 	CHECK_PERF=1 $(NODE_TEST) src/chainfire/etcdctl.real.test.ts
 

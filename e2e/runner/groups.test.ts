@@ -17,7 +17,7 @@ for (const files of [
   ['agent/a.real.test.ts', 'agent/b.real.test.ts'],
   ['agent/a.test.ts', 'agent/hiding.test.ts'],
   ['e2e/scenarios/a.test.ts', 'e2e/scenarios/b.test.ts'],
-  ['controller/takeover.test.ts', 'controller/a.test.ts'],
+  ['controller/api/floods.test.ts', 'controller/a.test.ts'],
 ]) {
   test(`${files.join(' and ')} each get a process`, () => {
     assert.deepEqual(filesOf(...files), [files.slice(0, 1), files.slice(1)]);

@@ -35,7 +35,6 @@ export const longest = [
   'e2e/scenarios/security/',
   'e2e/scenarios/',
   'mesh-agent/responses.test.ts',
-  'controller/takeover.test.ts',
   'controller/api/floods.test.ts',
   'src/chainfire/alone.test.ts',
   'src/store/',

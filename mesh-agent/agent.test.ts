@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { callService } from '#client/index.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -710,7 +711,7 @@ describe('configuration', () => {
     await startCredit(['credit-0']);
     const agent = await mesh.start();
     const path = join(mesh.dir, 'admin.sock');
-    const admin = await serveAdmin(path, new Succession(agent));
+    const admin = await serveAdmin(path, new Succession(agent, systemClock));
     mesh.onClose(() => admin.close());
     const ask = (method: string, target: string): Promise<{ status: number; body: unknown }> =>
       new Promise((resolve, reject) => {
@@ -735,6 +736,6 @@ describe('configuration', () => {
     assert.equal((await ask('GET', '/connections?service=creditservice&instance=nosuch')).status, 404);
     assert.equal((await ask('POST', '/reload')).status, 200);
     assert.equal((await ask('GET', '/nosuch')).status, 404);
-    await assert.rejects(serveAdmin(path, new Succession(agent)), /another process serves/);
+    await assert.rejects(serveAdmin(path, new Succession(agent, systemClock)), /another process serves/);
   });
 });

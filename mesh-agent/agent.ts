@@ -94,7 +94,7 @@ export class MeshAgent implements Serving {
   constructor(options: MeshAgentOptions) {
     this.#options = options;
     this.#source = new ConfigSource(options.config);
-    this.clients = new Clients(options.limits);
+    this.clients = new Clients(options.limits, options.clock);
     this.#names = options.names && new Names(options.names, options);
   }
 

@@ -2,6 +2,7 @@
 // The program photoncloud-mesh-agent: reads its flags, serves, and hands over to the next process.
 import { parseArgs } from 'node:util';
 import { Registry } from 'prom-client';
+// oxlint-disable-next-line no-restricted-imports -- the entry point creates the ports
 import { systemClock } from '#runtime/time/clock.ts';
 import { continueAfterExceptions } from '#runtime/exceptions.ts';
 import { createLog } from '#runtime/log.ts';
@@ -9,6 +10,7 @@ import type { startListening } from '#runtime/net/listen.ts';
 import { runMain } from '#runtime/main.ts';
 import type { Log, Store } from '#runtime/ports.ts';
 import { leavingTitle } from '#runtime/system/procfs.ts';
+// oxlint-disable-next-line no-restricted-imports -- the entry point creates the ports
 import { systemRandom } from '#runtime/random.ts';
 import { createRegistry, serveHealth, type ServeOptions } from '#runtime/net/health-server.ts';
 import { version } from '#runtime/version.ts';
@@ -178,7 +180,7 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   const log = createLog({ name: 'mesh-agent', level: settings.logLevel, format: settings.logFormat });
   if (process.env[workerVariable] !== undefined) return serveAsWorker(settings, signal, log);
   const { serving, registry } = settings.workers > 1 ? createWorkers(settings, log) : createAgent(settings, log);
-  const succession = new Succession(serving);
+  const succession = new Succession(serving, systemClock);
   takeOverFrom(listeningBefore);
   const show = (): Promise<StatusServers> => serveStatus(settings, succession, { registry, log, unready: () => serving.unready() });
   // First, as an address or socket in use must be found before any connection is accepted.

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { parseServiceConfig } from './config/config.ts';
 import { ConfigSource } from './config/config-watch.ts';
@@ -142,7 +143,7 @@ describe('detection', () => {
     const text = 'GET / HTTP/1.1\r\n\r\n';
     for (const size of [1, 2, 7, text.length]) {
       const stream = new PassThrough();
-      const spoken = detect(stream, 1000);
+      const spoken = detect(new SimulatedClock(), stream, 1000);
       for (let at = 0; at < text.length; at += size) {
         stream.write(text.slice(at, at + size));
         await new Promise((resolve) => setImmediate(resolve));
@@ -157,8 +158,8 @@ describe('detection', () => {
     const [ended, destroyed] = [new PassThrough(), new PassThrough()];
     await once(ended.resume().end(), 'end');
     await once(destroyed.destroy(), 'close');
-    // With the full time limit for a client, the test would time out.
-    for (const stream of [ended, destroyed]) assert.equal(await detect(stream, 300_000), 'closed');
+    // The clock stands still, so the time limit cannot end the wait.
+    for (const stream of [ended, destroyed]) assert.equal(await detect(new SimulatedClock(), stream, 300_000), 'closed');
   });
 });
 

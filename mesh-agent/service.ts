@@ -286,10 +286,11 @@ export class MeshService {
     this.#unpin?.();
     const stopped = [...this.#listeners.values()].map(({ stop }) => stop(drainMs));
     this.#listeners.clear();
-    const deadline = setTimeout(() => this.#calls.abort(), drainMs);
+    const { clock } = this.#ports;
+    const deadline = clock.after(drainMs, () => this.#calls.abort());
     await this.#listening;
-    await Promise.all([this.#byName.drain(drainMs, () => this.#outbound.closeIdle()), ...stopped, ...this.#stopping]);
-    clearTimeout(deadline);
+    await Promise.all([this.#byName.drain(clock, drainMs, () => this.#outbound.closeIdle()), ...stopped, ...this.#stopping]);
+    deadline.cancel();
     this.#subscription.cancel();
     this.#outbound.close();
     this.#calls.close();
@@ -406,7 +407,7 @@ export class MeshService {
   }
 
   async #listenInbound(name: string): Promise<Listener> {
-    const { clients, clock, discovery, limits, metrics, refusals, recentCalls } = this.#ports;
+    const { clients, clock, discovery, limits, metrics, random, refusals, recentCalls } = this.#ports;
     const { name: service, cluster, instances } = this.#config;
     const instance = instances.find((one) => inboundName(one) === name);
     if (!instance) return { stop: () => Promise.resolve(), leave: () => Promise.resolve() };
@@ -422,7 +423,8 @@ export class MeshService {
       judge: (caller) => this.#judge(caller),
       revoked: () => discovery.revoked(),
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,
-      now: () => clock.now(),
+      clock,
+      random,
       clients,
       limits,
       log: this.#log,
@@ -445,6 +447,6 @@ export class MeshService {
   #listenLocal(address: LocalAddress, take: (socket: Socket) => Promise<void>): Promise<Listener> {
     // Leave idle connections on the remaining ports alone.
     const closeIdle = (): void => (this.#closed ? this.#outbound.closeIdle() : undefined);
-    return openLocalPort({ address, take, closeIdle });
+    return openLocalPort({ address, take, closeIdle, clock: this.#ports.clock });
   }
 }

@@ -2,7 +2,7 @@
 // Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies apply.
 // The caller must: call `close`.
 import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
@@ -41,7 +41,7 @@ export class PeopleAccess {
     const { ready } = (this.#mirror ??= this.#follow());
     await new Promise<void>((resolve, reject) => {
       const unknown = new PhotonError('store_timeout', 'the policies of the cluster are unknown: the store does not answer');
-      void ready.then(resolve, reject).finally(deadline(storeMs, () => reject(unknown)));
+      void ready.then(resolve, reject).finally(systemClock.deadline(storeMs, () => reject(unknown)));
     });
     if (!this.#meta) throw new PhotonError('invalid_record', 'the policies of the cluster are unknown: its record is missing or invalid');
   }

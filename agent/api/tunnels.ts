@@ -6,7 +6,8 @@ import { connect, type Socket } from 'node:net';
 import { carry } from '#runtime/net/carry.ts';
 import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
 import { listenersOf } from '#runtime/system/procfs.ts';
-import { deadline, timeoutError } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
+import { timeoutError } from '#runtime/time/deadline.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import type { TunnelRequest } from '#pki/api/tunnel-protocol.ts';
@@ -102,7 +103,7 @@ export class Tunnels {
 
 /** Throws `not_found`: another instance may accept the connection. */
 async function connected(app: Socket, what: string): Promise<void> {
-  const inTime = deadline(connectMs, () => app.destroy(timeoutError(connectMs)));
+  const inTime = systemClock.deadline(connectMs, () => app.destroy(timeoutError(connectMs)));
   try {
     await once(app, 'connect');
   } catch (thrown) {

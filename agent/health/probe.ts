@@ -5,7 +5,7 @@ import { type IncomingHttpHeaders, type IncomingMessage, request as httpRequest 
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
 import { connect } from 'node:net';
 import { contain, type Owner } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import type { ProbeTarget, Prober } from '#runtime/ports.ts';
 import { listenersBeside, listenersOf } from '#runtime/system/procfs.ts';
 import { misplacedListener, misplacedProcess } from '#plan/node/health/probing.ts';
@@ -60,7 +60,7 @@ function timed<A extends { ok: boolean }>(
 ): Promise<A | Failure> {
   return new Promise((resolve) => {
     let close: (() => void) | undefined;
-    const giveUp = deadline(timeoutMs, () => done({ ...fail(`no answer within ${timeoutMs} ms`), timeoutMs }));
+    const giveUp = systemClock.deadline(timeoutMs, () => done({ ...fail(`no answer within ${timeoutMs} ms`), timeoutMs }));
     let over = false;
     const done = (answer: A | Failure): void => {
       if (over) return;
@@ -135,7 +135,7 @@ function accepts({ addr, port }: ProbeTarget, done: (answer: Answer) => void): (
 function staysOpen({ addr, port, timeoutMs }: ProbeTarget, done: (answer: Answer) => void): () => void {
   const socket = connect({ host: addr, port });
   let giveUp: (() => void) | undefined;
-  socket.once('connect', () => (giveUp = deadline(Math.min(proxyTellsWithinMs, timeoutMs / 2), () => done(pass))));
+  socket.once('connect', () => (giveUp = systemClock.deadline(Math.min(proxyTellsWithinMs, timeoutMs / 2), () => done(pass))));
   socket.once('data', () => done(pass));
   socket.once('end', () => done(closed));
   socket.on('error', (error) => done(failureOf(error)));

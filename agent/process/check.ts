@@ -8,7 +8,7 @@ import type { CheckFailure } from '#plan/shared/unit.ts';
 import type { Launch } from '#runtime/ports.ts';
 import { tryKill } from '#runtime/system/exec.ts';
 import { processesWith } from '#runtime/system/procfs.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { spawnIn } from './cgroups.ts';
 import type { UserIds } from './users.ts';
 
@@ -28,7 +28,7 @@ export function runCheck(
     const child = spawnIn(groups, [command, ...args], options) as ChildProcessByStdio<null, Readable, Readable>;
     let output = '';
     const take = (chunk: string): void => void (output += chunk.slice(0, mostOutput - output.length));
-    const giveUp = deadline(timeoutMs, () => {
+    const giveUp = systemClock.deadline(timeoutMs, () => {
       child.kill('SIGKILL');
       for (const { pid } of processesWith(checkVariable, mark)) tryKill(pid);
       for (const stream of [child.stdout, child.stderr]) stream.destroy();

@@ -59,7 +59,11 @@ export function mortalClock(clock: Clock, life: Life, skew: Skew): Clock {
       });
       signal?.addEventListener('abort', aborted, { once: true });
     });
-  return { now: () => clock.now() + skew.ms, monotonic: () => clock.monotonic(), after, sleep };
+  const deadline = (delayMs: number, onLate: () => void): (() => void) => {
+    const timer = after(delayMs, onLate);
+    return () => timer.cancel();
+  };
+  return { now: () => clock.now() + skew.ms, monotonic: () => clock.monotonic(), after, deadline, sleep };
 }
 
 export function mortalStore(store: Store, life: Life): Store {

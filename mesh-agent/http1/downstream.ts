@@ -5,6 +5,7 @@
 import type { Duplex } from 'node:stream';
 import type { Backlog } from '#http2/backlog.ts';
 import { contain } from '#runtime/exceptions.ts';
+import type { Clock, Timer } from '#runtime/ports.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
@@ -35,6 +36,7 @@ export interface DownstreamOwner {
 }
 
 export interface DownstreamOptions {
+  clock: Clock;
   limits: Limits;
   keepAliveMs: number;
   /** Of the client that opened the connection. */
@@ -50,6 +52,7 @@ export class Downstream implements MessageSink {
   readonly backlog: Backlog;
   readonly #unread: UnreadBytes;
   readonly #owner: DownstreamOwner;
+  readonly #clock: Clock;
   readonly #limits: Limits;
   readonly #keepAliveMs: number;
   readonly #reader: MessageReader;
@@ -66,16 +69,18 @@ export class Downstream implements MessageSink {
   /** Pipelined bytes, sent before the current response. */
   #pipelined: Buffer | undefined;
   #ended = false;
-  readonly #alarm = new Alarm(what, this, () => this.#late());
+  readonly #alarm: Alarm;
   /** Runs while the connection closes. */
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
 
-  constructor(stream: Duplex, owner: DownstreamOwner, { limits, keepAliveMs, backlog }: DownstreamOptions) {
+  constructor(stream: Duplex, owner: DownstreamOwner, { clock, limits, keepAliveMs, backlog }: DownstreamOptions) {
     this.stream = stream;
     this.outbox = new Outbox(stream);
     this.backlog = backlog;
-    this.#unread = new UnreadBytes(backlog, this);
+    this.#unread = new UnreadBytes(backlog, clock, this);
+    this.#alarm = new Alarm(clock, what, this, () => this.#late());
     this.#owner = owner;
+    this.#clock = clock;
     this.#limits = limits;
     this.#keepAliveMs = keepAliveMs;
     this.#reader = new MessageReader(this, limits.maxHeadBytes);
@@ -284,7 +289,7 @@ export class Downstream implements MessageSink {
     this.#state = 'gone';
     this.#unread.count();
     this.#alarm.stop();
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#owner.closed(this);
     this.#user?.clientGone();
     this.#user = undefined;
@@ -304,14 +309,14 @@ export class Downstream implements MessageSink {
     const { stream } = this;
     if (stream.destroyed) return;
     const finished = (): void => {
-      clearTimeout(this.#timer);
+      this.#timer?.cancel();
       // The kernel still delivers what a slow reader has not read yet; a reset would discard it.
-      this.#timer = setTimeout(() => stream.destroy(), lingerMs);
+      this.#timer = this.#clock.after(lingerMs, () => stream.destroy());
     };
     stream.once('finish', contain(what, this, finished));
     stream.end();
     stream.resume();
-    this.#timer = setTimeout(this.#giveUp, this.#limits.halfClosedIdleMs);
+    this.#timer = this.#clock.after(this.#limits.halfClosedIdleMs, this.#giveUp);
   }
 }
 

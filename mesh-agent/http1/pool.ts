@@ -3,6 +3,7 @@
 // ones after their request.
 import type { Socket } from 'node:net';
 import { contain } from '#runtime/exceptions.ts';
+import type { Clock, Timer } from '#runtime/ports.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { Upstream } from './upstream.ts';
 
@@ -10,6 +11,7 @@ export interface PoolOptions {
   connect: () => Promise<Socket>;
   /** Closes idle connections after this time, which must be below the upstream's own limit. */
   idleMs: number;
+  clock: Clock;
   limits: Limits;
 }
 
@@ -19,7 +21,7 @@ export class Pool {
   readonly #options: PoolOptions;
   /** The most recently used is last. */
   readonly #idle: Upstream[] = [];
-  #sweep: NodeJS.Timeout | undefined;
+  #sweep: Timer | undefined;
   #retired = false;
 
   constructor(options: PoolOptions) {
@@ -28,7 +30,7 @@ export class Pool {
 
   /** An idle connection, if there is one. Checks the age, as the timer may be late on a busy machine while the upstream's is not. */
   take(): Upstream | undefined {
-    const before = performance.now() - this.#options.idleMs;
+    const before = this.#options.clock.monotonic() - this.#options.idleMs;
     for (;;) {
       const found = this.#idle.at(-1);
       const isGood = found === undefined || (found.isUsable && found.idleSince > before);
@@ -42,7 +44,7 @@ export class Pool {
   async connect(): Promise<Upstream> {
     const socket = await this.#options.connect();
     try {
-      return new Upstream(socket, this.#options.limits);
+      return new Upstream(socket, this.#options.limits, this.#options.clock);
     } catch (thrown) {
       socket.destroy();
       throw thrown;
@@ -55,15 +57,15 @@ export class Pool {
       upstream.stream.destroy();
       return;
     }
-    upstream.idleSince = performance.now();
+    upstream.idleSince = this.#options.clock.monotonic();
     this.#idle.push(upstream);
-    this.#sweep ??= setTimeout(this.#closeOld, this.#options.idleMs);
+    this.#sweep ??= this.#options.clock.after(this.#options.idleMs, this.#closeOld);
   }
 
   /** Closes idle connections, after a broken one or when the endpoint is no longer used. */
   dropIdle(): void {
     for (const upstream of this.#idle.splice(0)) upstream.stream.destroy();
-    clearTimeout(this.#sweep);
+    this.#sweep?.cancel();
     this.#sweep = undefined;
   }
 
@@ -77,10 +79,10 @@ export class Pool {
   }
 
   #closeOld = contain('http1_pool', this, (): void => {
-    const { idleMs } = this.#options;
-    const before = performance.now() - idleMs;
+    const { clock, idleMs } = this.#options;
+    const before = clock.monotonic() - idleMs;
     while (this.#idle[0] && this.#idle[0].idleSince <= before) this.#idle.shift()?.stream.destroy();
     const [oldest] = this.#idle;
-    this.#sweep = oldest && setTimeout(this.#closeOld, Math.max(1, oldest.idleSince - before));
+    this.#sweep = oldest && clock.after(Math.max(1, oldest.idleSince - before), this.#closeOld);
   });
 }

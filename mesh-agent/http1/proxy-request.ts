@@ -4,6 +4,7 @@
 // that no byte of the request was sent, `unanswered` that no byte of a response arrived: the caller decides about a retry.
 import { errorHeader } from '#client/failures.ts';
 import { endOwner } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { ownInRequests } from './reserved-headers.ts';
 import { type IdleLimits, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Dropped, type Fields, passedTrailers } from './headers.ts';
@@ -31,6 +32,7 @@ export interface ExchangeOptions {
   /** Time for the head of the response after a complete request, and for each pause while the upstream accepts the request. */
   headTimeoutMs: number;
   splice: IdleLimits;
+  clock: Clock;
 }
 
 export type ExchangeResult =
@@ -94,7 +96,7 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   requestFlush(): void {
-    if (!this.#upstream || this.#upstream.outbox.flush()) return;
+    if (!this.#upstream || this.#upstream.flush()) return;
     this.#options.downstream.pause();
     this.#await();
     this.#countUnread();
@@ -210,7 +212,7 @@ class Exchange implements RequestUser, AnswerUser {
     // The upstream closed the connection between its handshake and now.
     if (!upstream.isUsable) return this.#finish({ end: 'unsent', error: new Error('the connection closed before it was used') });
     upstream.use(this);
-    this.#waitsSince = performance.now();
+    this.#waitsSince = this.#options.clock.monotonic();
     upstream.outbox.text(head);
     downstream.read();
     this.requestFlush();
@@ -220,13 +222,13 @@ class Exchange implements RequestUser, AnswerUser {
   #await(): void {
     if (this.#headMs !== undefined) return;
     const { headTimeoutMs } = this.#options;
-    this.#waitsSince = performance.now();
+    this.#waitsSince = this.#options.clock.monotonic();
     this.#upstream?.alarm.set(headTimeoutMs);
   }
 
   #gotHead(): void {
     this.#upstream?.alarm.clear();
-    this.#headMs = performance.now() - this.#waitsSince;
+    this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
   }
 
   #connectionField(): string {
@@ -255,10 +257,10 @@ class Exchange implements RequestUser, AnswerUser {
   #splice(status: number): void {
     const upstream = this.#upstream;
     if (this.#done || !upstream) return;
-    const { downstream } = this.#options;
+    const { downstream, clock } = this.#options;
     downstream.outbox.flush();
     const [near, far] = [downstream.detach(), upstream.detach()];
-    splice(near, far, { ...this.#options.splice, backlog: downstream.backlog })
+    splice(near, far, { ...this.#options.splice, backlog: downstream.backlog, clock })
       .then(() => this.#finish({ end: 'answered', status, headMs: this.#headMs ?? 0, code: undefined }))
       .catch((thrown: unknown) => endOwner('http1_request', this, thrown));
   }

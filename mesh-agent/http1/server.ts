@@ -3,27 +3,24 @@ import type { Duplex } from 'node:stream';
 import type { Backlog } from '#http2/backlog.ts';
 import { endOwner } from '#runtime/exceptions.ts';
 import { thrownFailure } from '#mesh-agent/io/call-failure.ts';
-import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { RequestHead } from './message-head.ts';
-import { Downstream, type DownstreamOwner } from './downstream.ts';
+import { Downstream, type DownstreamOptions, type DownstreamOwner } from './downstream.ts';
 
 /** Forwards a request. Throws CallFailure if no response has begun. */
 export type PassRequest = (downstream: Downstream, request: RequestHead) => Promise<void>;
 
 export class Http1Front implements DownstreamOwner {
   readonly #pass: PassRequest;
-  readonly #limits: Limits;
-  readonly #keepAliveMs: number;
+  readonly #options: Omit<DownstreamOptions, 'backlog'>;
   readonly #downstreams = new Set<Downstream>();
 
-  constructor(pass: PassRequest, limits: Limits, keepAliveMs: number) {
+  constructor(pass: PassRequest, options: Omit<DownstreamOptions, 'backlog'>) {
     this.#pass = pass;
-    this.#limits = limits;
-    this.#keepAliveMs = keepAliveMs;
+    this.#options = options;
   }
 
   take(stream: Duplex, backlog: Backlog): void {
-    this.#downstreams.add(new Downstream(stream, this, { limits: this.#limits, keepAliveMs: this.#keepAliveMs, backlog }));
+    this.#downstreams.add(new Downstream(stream, this, { ...this.#options, backlog }));
   }
 
   /** Closes connections that wait for a request. */

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { after, test } from 'node:test';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import { splice } from '#mesh-agent/io/splice.ts';
@@ -33,10 +34,6 @@ class Unread extends Duplex {
     else this.#waiting = done;
   }
 
-  setTimeout(): this {
-    return this;
-  }
-
   readAll(): void {
     this.#isRead = true;
     this.#waiting?.();
@@ -48,19 +45,20 @@ after(() => {
   for (const one of all) one.destroy();
 });
 
-const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 10));
+const clock = new SimulatedClock();
+/** Streams in memory need no time, only turns of the event loop. */
+const turn = (): Promise<void> => clock.advance(0);
 
 /** An HTTP/1 request from `near` to `far`. */
 async function ask(backlog: Backlog, head: string): Promise<{ near: Unread; far: Unread }> {
   const [near, far] = [new Unread(), new Unread()];
-  const pool = new Pool({ connect: () => Promise.resolve(far as unknown as Socket), idleMs: 1000, limits: defaultLimits });
+  const pool = new Pool({ connect: () => Promise.resolve(far as unknown as Socket), idleMs: 1000, clock, limits: defaultLimits });
   const front = new Http1Front(
     async (downstream, request) => {
-      const options = { dropFromAnswer: noneDropped, closeAfter: () => false, headTimeoutMs: 60_000, splice: defaultLimits };
+      const options = { dropFromAnswer: noneDropped, closeAfter: () => false, headTimeoutMs: 60_000, splice: defaultLimits, clock };
       await exchange({ ...options, downstream, request, head: writeRequestHead(request, request.target, ''), pool });
     },
-    defaultLimits,
-    60_000,
+    { clock, limits: defaultLimits, keepAliveMs: 60_000 },
   );
   front.take(near, backlog);
   near.push(head);
@@ -69,7 +67,7 @@ async function ask(backlog: Backlog, head: string): Promise<{ near: Unread; far:
 }
 
 test('an unread request counts until the app reads it', async () => {
-  const backlog = new Backlog(1_000_000);
+  const backlog = new Backlog(1_000_000, clock);
   const { near, far } = await ask(backlog, 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 50000\r\n\r\n');
   near.push(body);
   await turn();
@@ -81,7 +79,7 @@ test('an unread request counts until the app reads it', async () => {
 });
 
 test('an unread response counts until the client disconnects', async () => {
-  const backlog = new Backlog(1_000_000);
+  const backlog = new Backlog(1_000_000, clock);
   const { near, far } = await ask(backlog, 'GET / HTTP/1.1\r\nHost: a\r\n\r\n');
   far.readAll();
   far.push(`HTTP/1.1 200 OK\r\nContent-Length: 50000\r\n\r\n${body.toString()}`);
@@ -93,13 +91,13 @@ test('an unread response counts until the client disconnects', async () => {
 });
 
 test('above the limit of a client, a forwarded connection ends, and those of other clients stay', async () => {
-  const whole = new Backlog(1_000_000);
+  const whole = new Backlog(1_000_000, clock);
   const ended: string[] = [];
   const backlogs = ['greedy', 'honest'].map((client) => {
-    const backlog = new Backlog(120_000, whole);
+    const backlog = new Backlog(120_000, clock, whole);
     for (let count = 0; count < (client === 'greedy' ? 3 : 1); count++) {
       const near = new Unread();
-      void splice(near, new Unread(), { ...defaultLimits, backlog }).then(({ end }) => ended.push(`${client} ${end}`));
+      void splice(near, new Unread(), { ...defaultLimits, backlog, clock }).then(({ end }) => ended.push(`${client} ${end}`));
       near.push(body);
     }
     return backlog;

@@ -4,6 +4,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain, noteException } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { beginsWithSettings } from '#http2/frames.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
@@ -35,24 +36,27 @@ const wrongProtocol = 'the app speaks HTTP/2 but was called over HTTP/1. Call it
 export class Upstream implements MessageSink {
   readonly stream: Socket;
   readonly outbox: Outbox;
-  readonly alarm = new Alarm(what, this, () => this.#user?.answerLate());
+  readonly alarm: Alarm;
   /** Number of requests on this connection so far. */
   uses = 0;
   /** Monotonic, ms. */
   idleSince = 0;
   readonly #reader: MessageReader;
+  /** Ends the connection after `#idleMs` without traffic in either direction. */
+  readonly #idle: Alarm;
+  readonly #idleMs: number;
   #user: AnswerUser | undefined;
   #error: Error | undefined;
   #rest: Buffer | undefined;
 
-  constructor(stream: Socket, limits: Limits) {
+  constructor(stream: Socket, limits: Limits, clock: Clock) {
     this.stream = stream;
     this.outbox = new Outbox(stream);
     this.#reader = new MessageReader(this, limits.maxHeadBytes);
-    stream.setTimeout(
-      limits.idleMs,
-      contain(what, this, () => this.#lost(new Error('the connection was idle for too long'))),
-    );
+    this.alarm = new Alarm(clock, what, this, () => this.#user?.answerLate());
+    this.#idle = new Alarm(clock, what, this, () => this.#lost(new Error('the connection was idle for too long')));
+    this.#idleMs = limits.idleMs;
+    this.#idle.set(limits.idleMs);
     stream.on('data', this.#onData);
     stream.on('drain', this.#onDrain);
     stream.on('end', this.#onEnd);
@@ -69,6 +73,12 @@ export class Upstream implements MessageSink {
     this.#user = user;
     if (this.uses > 0) this.#reader.next();
     this.uses++;
+  }
+
+  /** Sends the content of the outbox. False if the upstream accepts no more for now. */
+  flush(): boolean {
+    this.#idle.set(this.#idleMs);
+    return this.outbox.flush();
   }
 
   /** The response is complete: its user gets no more calls. */
@@ -88,6 +98,7 @@ export class Upstream implements MessageSink {
   /** Resets the connection in any state. */
   destroy(error: Error): void {
     this.alarm.stop();
+    this.#idle.stop();
     this.#lost(error);
   }
 
@@ -95,7 +106,7 @@ export class Upstream implements MessageSink {
   detach(): Duplex {
     const { stream } = this;
     stream.pause();
-    stream.setTimeout(0);
+    this.#idle.stop();
     stream.off('data', this.#onData);
     stream.off('drain', this.#onDrain);
     stream.off('end', this.#onEnd);
@@ -122,6 +133,7 @@ export class Upstream implements MessageSink {
     const user = this.#user;
     // Unexpected data on an idle connection, such as a last error of the app.
     if (!user) return void this.stream.destroy();
+    this.#idle.set(this.#idleMs);
     try {
       if (this.uses === 1 && !this.#reader.begun && beginsWithSettings(bytes)) throw new BadMessage(wrongProtocol);
       this.#rest = this.#reader.push(bytes);
@@ -133,7 +145,10 @@ export class Upstream implements MessageSink {
     if (this.#rest) this.#lost(new Error('the app sent more than one response'));
   });
 
-  #onDrain = contain(what, this, () => this.#user?.upstreamDrained());
+  #onDrain = contain(what, this, (): void => {
+    this.#idle.set(this.#idleMs);
+    this.#user?.upstreamDrained();
+  });
 
   #onEnd = contain(what, this, (): void => {
     const user = this.#user;

@@ -4,6 +4,7 @@
 // if its whole body is still available.
 import { errorHeader } from '#client/failures.ts';
 import { contain, endOwner } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { type Field, knownField, valueOf } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';
 import type { Reset, Stream, StreamUser } from '#http2/stream.ts';
@@ -24,6 +25,7 @@ export interface RelayOptions {
   sessions: Sessions;
   /** Time for the head of the response after a complete request, and for each pause while the upstream accepts the request. */
   headTimeoutMs: number;
+  clock: Clock;
 }
 
 const unavailable = 14;
@@ -54,7 +56,7 @@ class Relay implements StreamUser, Try {
     this.#options = options;
     this.#resolve = resolve;
     this.#near = options.request.stream;
-    if (!options.request.isGrpc) this.#alarm = new Alarm('http2_stream', this.#near, () => this.#timedOut());
+    if (!options.request.isGrpc) this.#alarm = new Alarm(options.clock, 'http2_stream', this.#near, () => this.#timedOut());
   }
 
   start(): void {
@@ -94,7 +96,7 @@ class Relay implements StreamUser, Try {
 
   #send(far: Stream): void {
     const { body = [], isWhole, trailers } = this.#options.request;
-    this.#waitsSince = performance.now();
+    this.#waitsSince = this.#options.clock.monotonic();
     for (const [at, bytes] of body.entries()) far.data(bytes, isWhole && !trailers && at === body.length - 1);
     if (trailers) far.trailers(withoutFields(trailers, ownInRequests));
     // The end may have arrived after the head was sent.
@@ -134,7 +136,7 @@ class Relay implements StreamUser, Try {
     if (isItsTurn === this.#isAwaited) return;
     this.#isAwaited = isItsTurn;
     if (!isItsTurn) return this.#alarm.clear();
-    this.#waitsSince = performance.now();
+    this.#waitsSince = this.#options.clock.monotonic();
     this.#alarm.set(this.#options.headTimeoutMs);
   }
 
@@ -159,7 +161,7 @@ class Relay implements StreamUser, Try {
     const passed = withoutFields(fields, this.#options.dropFromAnswer);
     if (status < 200) return this.#near.head(passed);
     this.#alarm?.stop();
-    this.#headMs = performance.now() - this.#waitsSince;
+    this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
     this.#status = status;
     this.#code = valueOf(fields, errorHeader);
     this.#options.request.settle();

@@ -2,6 +2,7 @@
 // Guarantees: the cost of one connection is limited, and it affects no other; a drain sends GOAWAY and lets requests finish.
 import type { Duplex } from 'node:stream';
 import { contain, endOwner, type Owner } from '#runtime/exceptions.ts';
+import type { Clock, Random } from '#runtime/ports.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Http2Limits } from '#http2/limits.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
@@ -11,19 +12,27 @@ import { Http2Request } from './request.ts';
 /** Forwards a request. Throws CallFailure if no response has begun. */
 type Pass = (request: Http2Request, socket: Duplex) => Promise<void>;
 
+interface Ports {
+  clock: Clock;
+  random: Random;
+}
+
 export class Http2Front {
   readonly #pass: Pass;
+  readonly #ports: Ports;
   readonly #keepAliveMs: number;
   readonly #connections = new Set<Connection>();
 
-  constructor(pass: Pass, keepAliveMs: number) {
+  constructor(pass: Pass, ports: Ports, keepAliveMs: number) {
     this.#pass = pass;
+    this.#ports = ports;
     this.#keepAliveMs = keepAliveMs;
   }
 
   take(socket: Duplex, limits: Http2Limits): void {
-    const idle = new Alarm('http2_connection', { destroy: () => connection.destroy() }, () => connection.leave());
-    const connection: Connection = new Connection(socket, limits, {
+    const { clock } = this.#ports;
+    const idle = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () => connection.leave());
+    const connection: Connection = new Connection(socket, limits, clock, {
       onRequest: (stream, fields, isEnd) => {
         idle.clear();
         this.#answer(new Http2Request(connection, stream, fields, isEnd));
@@ -52,13 +61,13 @@ export class Http2Front {
 
   /** Sends GOAWAY to the connections that `leaving` selects, at once or spread over a time: open requests finish, new ones are refused. */
   leave(leaving: (socket: Duplex) => boolean, withinMs = 0): void {
-    for (const connection of this.#connections) if (leaving(connection.socket)) leaveWithin(withinMs, connection);
+    for (const connection of this.#connections) if (leaving(connection.socket)) leaveWithin(this.#ports, withinMs, connection);
   }
 }
 
 /** Ends a connection now, or at a random time, so that its clients do not all reconnect at once. */
-export function leaveWithin(ms: number, connection: Owner & { leave(): void }): void {
+export function leaveWithin({ clock, random }: Ports, ms: number, connection: Owner & { leave(): void }): void {
   const leave = contain('http2_connection', connection, () => connection.leave());
   if (ms === 0) leave();
-  else setTimeout(leave, Math.random() * ms).unref();
+  else clock.deadline(random.next() * ms, leave);
 }

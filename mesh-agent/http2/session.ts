@@ -3,7 +3,7 @@
 // may close the connection; notices a dead peer while requests wait; closes when idle.
 import type { Duplex } from 'node:stream';
 import { contain } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';
@@ -14,6 +14,7 @@ import { judge } from './liveness.ts';
 export interface SessionOptions {
   /** Of the client whose requests it carries. */
   limits: Http2Limits;
+  clock: Clock;
   /** Deadline for the peer's settings. */
   greetingMs: number;
   idleMs: number;
@@ -33,34 +34,36 @@ export class Session {
   readonly #idleMs: number;
   readonly #lostMs: number;
   readonly #ready = Promise.withResolvers<void>();
-  readonly #checks: NodeJS.Timeout;
-  #idleSince = performance.now();
+  #cancelCheck: () => void;
+  #idleSince: number;
   #pingedAt: number | undefined;
   /** Since the last part of a response. */
   #pings = 0;
   #isSilent = false;
 
-  private constructor(socket: Duplex, { limits, idleMs, lostMs, onClose }: SessionOptions) {
+  private constructor(socket: Duplex, { limits, clock, idleMs, lostMs, onClose }: SessionOptions) {
     this.#idleMs = idleMs;
     this.#lostMs = lostMs;
-    this.#connection = new Connection(socket, limits, {
+    this.#idleSince = clock.monotonic();
+    this.#connection = new Connection(socket, limits, clock, {
       onReady: () => {
-        this.#idleSince = performance.now();
+        this.#idleSince = clock.monotonic();
         this.#ready.resolve();
       },
       onOver: () => {
-        if (this.isIdle) this.#idleSince = performance.now();
+        if (this.isIdle) this.#idleSince = clock.monotonic();
       },
       onClose: () => {
-        clearInterval(this.#checks);
+        this.#cancelCheck();
         this.#ready.reject(new Error(this.#connection.violation ?? 'the connection closed before the server answered in HTTP/2'));
         onClose(this);
       },
     });
-    this.#checks = setInterval(
-      contain('http2_connection', this.#connection, () => this.#check(performance.now())),
-      checkMs,
-    ).unref();
+    const check = contain('http2_connection', this.#connection, (): void => {
+      this.#cancelCheck = clock.deadline(checkMs, check);
+      this.#check(clock.monotonic());
+    });
+    this.#cancelCheck = clock.deadline(checkMs, check);
   }
 
   /** Resolves when the peer's settings arrive. Throws if it does not speak HTTP/2, or not in time; the caller then owns the socket. */
@@ -69,7 +72,7 @@ export class Session {
     try {
       const session = new Session(socket, options);
       const late = (): void => session.#connection.refuse(errors.none, `no answer in HTTP/2 within ${options.greetingMs} ms`);
-      giveUp = deadline(options.greetingMs, contain('http2_connection', session.#connection, late));
+      giveUp = options.clock.deadline(options.greetingMs, contain('http2_connection', session.#connection, late));
       await session.#ready.promise;
       return session;
     } finally {

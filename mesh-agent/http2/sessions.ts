@@ -2,6 +2,7 @@
 // Guarantees: a session serves one caller's connection at a time, so that callers do not affect each other; it passes to the client's next
 // connection once the previous one has closed and no request is open; simultaneous requests share one new connection.
 import type { Socket } from 'node:net';
+import type { Clock } from '#runtime/ports.ts';
 import type { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import type { Stream, StreamUser } from '#http2/stream.ts';
@@ -10,6 +11,7 @@ import { Session } from './session.ts';
 
 export interface SessionsOptions {
   connect: () => Promise<Socket>;
+  clock: Clock;
   greetingMs: number;
   idleMs: number;
   lostMs: number;

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it, test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Drain, endingNow, type Moment } from './drain.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 
@@ -68,19 +69,18 @@ describe('the connections that close in a step of the drain', () => {
 });
 
 test('a drain closes nothing if its end is unknown, or passed before it began', async () => {
+  const clock = new SimulatedClock();
   const drains = [undefined, -5000, 500].map((leftMs) => {
     const seen = { ended: 0 };
     const connection = { quietMs: 60_000, isAwaited: false, leave: () => void seen.ended++ };
-    const drain = new Drain({ open: () => [connection], leftMs: () => leftMs, hasOther: () => true, idleMs: 1000 });
+    const drain = new Drain({ open: () => [connection], leftMs: () => leftMs, hasOther: () => true, idleMs: 1000, clock });
     drain.start();
-    return { drain, seen };
+    return seen;
   });
-  // The last drain, whose end is known, takes several steps.
-  await waitFor('the connection to close', () => (drains[2]?.seen.ended ?? 0) >= 3);
-  for (const { drain } of drains) drain.stop();
+  await clock.advance(10_000);
   assert.deepEqual(
-    drains.slice(0, 2).map(({ seen }) => seen.ended),
-    [0, 0],
+    drains.map(({ ended }) => ended > 0),
+    [false, false, true],
   );
 });
 

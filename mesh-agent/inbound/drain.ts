@@ -2,7 +2,7 @@
 // Guarantees: idle connections close evenly over the drain, the longest idle first; a busy one stays until it is idle or the drain ends;
 // without another instance, all stay until the end.
 import { contain } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 
 type Use = Pick<Joined, 'quietMs' | 'isAwaited'>;
@@ -45,6 +45,7 @@ export interface DrainOptions {
   leftMs: () => number | undefined;
   hasOther: () => boolean;
   idleMs: number;
+  clock: Clock;
 }
 
 interface Step {
@@ -73,7 +74,7 @@ export class Drain {
     // A drain lasts as long as the longest request: after that no response is expected.
     const answerMs = this.#options.leftMs() ?? 0;
     this.stop();
-    if (answerMs > 0) this.#continue({ at: performance.now(), answerMs, carried: 0 });
+    if (answerMs > 0) this.#continue({ at: this.#options.clock.monotonic(), answerMs, carried: 0 });
   }
 
   stop(): void {
@@ -82,12 +83,12 @@ export class Drain {
 
   #continue(last: Step): void {
     const next = contain('drain', { destroy: () => this.stop() }, () => this.#continue(this.#step(last)));
-    this.#cancel = deadline(stepMs, next);
+    this.#cancel = this.#options.clock.deadline(stepMs, next);
   }
 
   #step({ at: lastAt, answerMs, carried: before }: Step): Step {
     const { open, hasOther, idleMs } = this.#options;
-    const at = performance.now();
+    const at = this.#options.clock.monotonic();
     const untilStopMs = Math.max(0, this.#options.leftMs() ?? Number.POSITIVE_INFINITY);
     const now: Moment = {
       leftMs: untilStopMs - spareMs,

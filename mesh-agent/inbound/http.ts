@@ -1,6 +1,7 @@
 // Forwards HTTP requests to the app, with the caller's identity from the TLS handshake, which a caller cannot forge.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { Clock, Random } from '#runtime/ports.ts';
 import { knownField } from '#http2/field.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
@@ -38,6 +39,8 @@ export interface InboundHttpOptions {
   refuse: (stream: Duplex) => Denial | undefined;
   /** Whether a connection must close after its next response. */
   closing: (stream: Duplex) => boolean;
+  clock: Clock;
+  random: Random;
   limits: Limits;
   accessLog: AccessLog;
 }
@@ -54,14 +57,15 @@ export class InboundHttp {
 
   constructor(options: InboundHttpOptions) {
     this.#options = options;
-    const { clientOf, limits } = options;
-    this.#front = new Http1Front(
-      (downstream, request) => clientOf(downstream.stream).call(() => this.#pass(downstream, request)),
+    const { clientOf, clock, limits } = options;
+    this.#front = new Http1Front((downstream, request) => clientOf(downstream.stream).call(() => this.#pass(downstream, request)), {
+      clock,
       limits,
-      limits.keepAliveMs,
-    );
+      keepAliveMs: limits.keepAliveMs,
+    });
     this.#http2 = new Http2Front(
       (request, connection) => clientOf(connection).call(() => this.#relay(request, connection)),
+      options,
       limits.keepAliveMs,
     );
     [this.#pool, this.#sessions] = this.#connect();
@@ -96,19 +100,19 @@ export class InboundHttp {
   }
 
   #connect(): [Pool, Sessions] {
-    const { app, limits } = this.#options;
-    const connect = (): Promise<Socket> => openTcp(app(), limits.appConnectMs);
+    const { app, clock, limits } = this.#options;
+    const connect = (): Promise<Socket> => openTcp(clock, app(), limits.appConnectMs);
     // A silent app on this machine is busy: if it ends, the kernel reports it.
     const lostMs = Number.POSITIVE_INFINITY;
-    const options = { connect, idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, limits };
+    const options = { connect, idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, clock, limits };
     return [new Pool(options), new Sessions(options)];
   }
 
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
-    const { limits } = this.#options;
+    const { clock, limits } = this.#options;
     const peer = this.#options.peerOf(connection);
     const facts = { method: request.get(':method'), path: request.target, traceparent: request.get(traceField) };
-    const call: CallFacts = { protocol: 'http2', peer, startedAt: performance.now(), ...facts };
+    const call: CallFacts = { protocol: 'http2', peer, startedAt: clock.monotonic(), ...facts };
     this.#checkAccess(connection, call);
     const result = await relay({
       request,
@@ -121,15 +125,16 @@ export class InboundHttp {
       sessions: this.#sessions,
       // The caller's mesh agent enforces the call's deadline.
       headTimeoutMs: limits.idleMs,
+      clock,
     });
     this.#logResult(call, result);
   }
 
   async #pass(downstream: Downstream, request: RequestHead): Promise<void> {
-    const { closing, limits } = this.#options;
+    const { clock, closing, limits } = this.#options;
     const { method, target: path, fields } = request;
     const facts = { method, path, traceparent: fields.get(traceField) };
-    const call: CallFacts = { protocol: 'http1', peer: this.#options.peerOf(downstream.stream), startedAt: performance.now(), ...facts };
+    const call: CallFacts = { protocol: 'http1', peer: this.#options.peerOf(downstream.stream), startedAt: clock.monotonic(), ...facts };
     this.#checkAccess(downstream.stream, call);
     if (method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is not supported');
     const options: Omit<ExchangeOptions, 'pool'> = {
@@ -140,6 +145,7 @@ export class InboundHttp {
       closeAfter: () => closing(downstream.stream),
       // The caller's mesh agent enforces the call's deadline.
       headTimeoutMs: limits.idleMs,
+      clock,
       splice: limits,
     };
     let result = await exchange({ ...options, pool: this.#pool });
@@ -170,10 +176,10 @@ export class InboundHttp {
   }
 
   #log({ peer: source, startedAt, ...facts }: CallFacts, status: number | undefined, code: string | undefined, rule?: string): void {
-    const { service: target, instance, accessLog } = this.#options;
+    const { service: target, instance, accessLog, clock } = this.#options;
     if (!accessLog.wants(status, code)) return;
     const call = { side: 'inbound', source, target, instance, transport: undefined, ...facts, status, code, rule } as const;
-    accessLog.note({ ...call, durationMs: performance.now() - startedAt });
+    accessLog.note({ ...call, durationMs: clock.monotonic() - startedAt });
   }
 
   #headOf(stream: Duplex, request: RequestHead): string {

@@ -11,8 +11,7 @@ import { createServer as createTcpServer, type Server, type Socket } from 'node:
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { contain, containEach } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
-import type { Log } from '#runtime/ports.ts';
+import type { Clock, Log, Random, Timer } from '#runtime/ports.ts';
 import { senderOf } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { presentedLeaf, type TlsFacts, verifyPeer } from '#pki/verify.ts';
@@ -58,7 +57,8 @@ export interface InboundOptions {
   revoked: () => ReadonlySet<string>;
   /** Whether the service has another instance that accepts calls. */
   hasOther: () => boolean;
-  now: () => number;
+  clock: Clock;
+  random: Random;
   clients: Clients;
   limits: Limits;
   log: Log;
@@ -107,7 +107,7 @@ export class Inbound {
   #instance: InstanceConfig;
   #identity: Identity | undefined;
   /** Runs while the instance drains and still accepts connections. */
-  #closing: NodeJS.Timeout | undefined;
+  #closing: Timer | undefined;
   /** A caller was admitted since the timer started. */
   #wasCalled = false;
   /** Set once the port accepts no more connections; resolves when the last one has closed. */
@@ -168,7 +168,7 @@ export class Inbound {
 
   #applyDrain(): void {
     if (!this.#instance.draining) {
-      clearTimeout(this.#closing);
+      this.#closing?.cancel();
       this.#closing = undefined;
       if (this.#leavesAt === undefined) this.#drain.stop();
       return;
@@ -186,18 +186,19 @@ export class Inbound {
   #closeWhenUncalled(): void {
     this.#wasCalled = false;
     const check = (): void => (this.#wasCalled ? this.#closeWhenUncalled() : this.#stopAccepting());
-    this.#closing = setTimeout(contain('drain', { destroy: () => this.#stopAccepting() }, check), this.#options.limits.drainOpenMs);
+    const { clock, limits } = this.#options;
+    this.#closing = clock.after(limits.drainOpenMs, contain('drain', { destroy: () => this.#stopAccepting() }, check));
   }
 
   #stopAccepting(): void {
-    clearTimeout(this.#closing);
+    this.#closing?.cancel();
     this.#closed ??= closeServer(this.#server);
     this.#http.closeIdle();
   }
 
   /** Leaves new connections to the next process, which listens on the same socket. Resolves when the last open one has closed. */
   leave(withinMs: number): Promise<void> {
-    this.#leavesAt = this.#options.now() + withinMs;
+    this.#leavesAt = this.#options.clock.now() + withinMs;
     this.#closed ??= closeServer(this.#server);
     this.#http.leaveOutdated();
     for (const { joined } of this.#connections) if (joined) this.#sendGoaway(joined);
@@ -207,7 +208,7 @@ export class Inbound {
 
   /** Busy HTTP/2 connections whose bytes pass unchanged would otherwise last until they are reset. */
   #sendGoaway(joined: Joined): void {
-    leaveWithin(spreadMs, { leave: () => joined.sendGoaway(), destroy: () => joined.destroy() });
+    leaveWithin(this.#options, spreadMs, { leave: () => joined.sendGoaway(), destroy: () => joined.destroy() });
   }
 
   /** Uses the new certificate for new handshakes; open connections stay. */
@@ -239,8 +240,8 @@ export class Inbound {
   #noteCaller(connection: Connection): void {
     const { caller, denial } = connection;
     if (!caller || denial || this.#unidentified.has(connection)) return;
-    const { recentCalls, service, now } = this.#options;
-    recentCalls.note(caller.transport === 'mtls' ? caller.source : anyService, service, now());
+    const { recentCalls, service, clock } = this.#options;
+    recentCalls.note(caller.transport === 'mtls' ? caller.source : anyService, service, clock.now());
   }
 
   #presentedRevoked(connection: Connection): boolean {
@@ -261,7 +262,7 @@ export class Inbound {
   async close(drainMs: number): Promise<void> {
     this.#instance = { ...this.#instance, draining: true };
     this.#stopAccepting();
-    await drained(this.#closed ?? Promise.resolve(), drainMs, {
+    await drained(this.#options.clock, this.#closed ?? Promise.resolve(), drainMs, {
       closeIdle: () => this.#http.closeIdle(),
       abort: () => {
         for (const { stream } of this.#connections) resetStream(stream);
@@ -272,22 +273,22 @@ export class Inbound {
   }
 
   #createDrain(): Drain {
-    const { hasOther, limits, now } = this.#options;
+    const { hasOther, limits, clock } = this.#options;
     return new Drain({
       open: () => [...this.#connections].flatMap(({ joined }) => joined ?? []),
       leftMs: () => {
         const ends = [this.#instance.drainUntil, this.#leavesAt].filter((at) => at !== undefined);
-        return ends.length === 0 ? undefined : Math.min(...ends) - now();
+        return ends.length === 0 ? undefined : Math.min(...ends) - clock.now();
       },
       // While this port still accepts, a caller that reconnects may reach it again.
       hasOther: () => !this.#server.listening && ((this.#leavesAt !== undefined && !this.#instance.draining) || hasOther()),
       idleMs: limits.drainIdleMs,
+      clock,
     });
   }
 
   #createHttp(): InboundHttp {
-    const { limits } = this.#options;
-    const { called, accessLog } = this.#options;
+    const { called, accessLog, clock, random, limits } = this.#options;
     return new InboundHttp({
       service: called,
       instance: this.#options.instance.id,
@@ -301,17 +302,19 @@ export class Inbound {
         this.#leavesAt !== undefined ||
         !this.#options.sendsPeer() ||
         this.#presentedOld(this.#byStream.get(socket)),
+      clock,
+      random,
       limits,
     });
   }
 
   async #accept(tcp: Socket): Promise<void> {
-    const { limits } = this.#options;
+    const { clock, limits } = this.#options;
     const connection: Connection = {
       tcp,
       stream: tcp,
       remote: formatAddress({ host: tcp.remoteAddress ?? '', port: tcp.remotePort ?? 0 }),
-      since: this.#options.now(),
+      since: clock.now(),
       caller: undefined,
       denial: undefined,
       spiffeId: undefined,
@@ -322,7 +325,7 @@ export class Inbound {
     this.#track(connection);
     this.#makeRoom(connection);
     // Only a `tcp` app may speak first. Other callers get more time: TCP may take 3 s to repeat a lost first packet.
-    const protocol = await detect(tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
+    const protocol = await detect(clock, tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
     if (protocol === 'closed') tcp.destroy();
     else if (protocol === 'tls') await this.#handshake(connection);
     else await this.#plain(connection, protocol);
@@ -372,10 +375,10 @@ export class Inbound {
   async #handshake(connection: Connection): Promise<void> {
     const identity = this.#identity;
     if (!identity) return this.#refuse(connection, 'no_identity', 'this service has no valid certificate');
-    const { limits, metrics, service } = this.#options;
+    const { clock, limits, metrics, service } = this.#options;
     const { tcp } = connection;
     const late = (): void => this.#refuse(connection, 'handshake_timeout', 'the handshake timed out');
-    const giveUp = deadline(limits.handshakeMs, contain('connection', { destroy: () => tcp.destroy() }, late));
+    const giveUp = clock.deadline(limits.handshakeMs, contain('connection', { destroy: () => tcp.destroy() }, late));
     connection.shown = identity.fingerprintSha256;
     const count = (result: 'ok' | 'refused' | 'failed'): void => metrics.handshakes.inc({ service, side: 'inbound', result });
     let judged: Judged;
@@ -417,7 +420,7 @@ export class Inbound {
     const verdict = verifyPeer(chain, {
       anchors: this.#identity?.anchors ?? [],
       clusterId: this.#options.clusterId,
-      now: this.#options.now(),
+      now: this.#options.clock.now(),
       revoked: this.#options.revoked(),
       tls: facts,
     });
@@ -474,13 +477,13 @@ export class Inbound {
 
   /** Closes a connection to a service of protocol `tcp`, which has no form for the reason. */
   #refuseAccess(connection: Connection, { message, rule }: Denial): void {
-    const { accessLog, called: target, now } = this.#options;
+    const { accessLog, called: target, clock } = this.#options;
     const code = 'access_denied';
     if (accessLog.wants(undefined, code)) {
       const { caller, since, spiffeId: source } = connection;
       const unasked = { method: undefined, path: undefined, status: undefined, traceparent: undefined };
       const call = { side: 'inbound', source, target, instance: this.#instance.id, protocol: 'tcp', ...unasked } as const;
-      accessLog.note({ ...call, transport: caller?.transport, code, rule, durationMs: now() - since });
+      accessLog.note({ ...call, transport: caller?.transport, code, rule, durationMs: clock.now() - since });
     }
     this.#refuse(connection, code, message, rule);
   }
@@ -504,7 +507,7 @@ export class Inbound {
   }
 
   async #serve(connection: Connection, protocol: Spoken | undefined): Promise<void> {
-    const { limits, metrics, service } = this.#options;
+    const { clock, limits, metrics, service } = this.#options;
     const { stream, caller } = connection;
     const denial = this.#denialOf(connection);
     if (denial && this.#instance.protocol === 'tcp') return this.#refuseAccess(connection, denial);
@@ -516,7 +519,7 @@ export class Inbound {
     metrics.inboundConnections.inc({ service, transport: caller?.transport ?? 'plain' });
     // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
     if (!this.#options.sendsPeer() && !denial) return this.#passFor(client, connection);
-    const detected = protocol ?? (await detect(stream, limits.requestHeadMs));
+    const detected = protocol ?? (await detect(clock, stream, limits.requestHeadMs));
     if (detected === 'closed' || detected === 'silent') connection.tcp.destroy();
     else this.#http.take(stream, detected);
     // This connection was accepted just before the handover.
@@ -534,10 +537,10 @@ export class Inbound {
 
   async #pass(connection: Connection, { backlog }: Client): Promise<void> {
     const { stream, remote } = connection;
-    const { limits, metrics, service, log } = this.#options;
+    const { clock, limits, metrics, service, log } = this.#options;
     let app: Socket;
     try {
-      app = await openTcp(this.#instance.app, limits.appConnectMs);
+      app = await openTcp(clock, this.#instance.app, limits.appConnectMs);
     } catch (thrown) {
       metrics.refusals.inc({ service, reason: 'app_unreachable' });
       log.warn({ err: asPhotonError(thrown), instance: this.#instance.id, remote }, 'could not reach the app');
@@ -545,7 +548,7 @@ export class Inbound {
       return;
     }
     const { idleMs, halfClosedIdleMs } = limits;
-    const options = { idleMs, halfClosedIdleMs, backlog, ...(this.#instance.protocol === 'grpc' && { goaway: new Goaway() }) };
+    const options = { idleMs, halfClosedIdleMs, backlog, clock, ...(this.#instance.protocol === 'grpc' && { goaway: new Goaway() }) };
     const { forth, back } = await splice(stream, app, options, (joined) => {
       connection.joined = joined;
       // This connection was accepted just before the handover.

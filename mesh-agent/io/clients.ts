@@ -2,6 +2,7 @@
 // Guarantees: a client that leaves messages unread gets slower first; then its new calls are refused; at last it loses the connection with
 // the most unread bytes. Other clients are not affected.
 import type { Duplex } from 'node:stream';
+import type { Clock } from '#runtime/ports.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { defaultLimits, type Http2Limits } from '#http2/limits.ts';
 import { CallFailure } from './call-failure.ts';
@@ -19,10 +20,10 @@ export class Client {
   readonly #connections = new Set<Duplex>();
   #calls = 0;
 
-  constructor(name: string, limits: ClientLimits) {
+  constructor(name: string, limits: ClientLimits, backlog: Backlog) {
     this.name = name;
     this.#limits = limits;
-    this.http2 = { ...defaultLimits, backlog: new Backlog(limits.clientBytes, defaultLimits.backlog) };
+    this.http2 = { ...defaultLimits, backlog };
   }
 
   get backlog(): Backlog {
@@ -58,20 +59,26 @@ export class Client {
 
 /** Clients that are remembered without an open connection: their idle connections to apps serve them again. */
 const maxRemembered = 1024;
+/** Unread bytes of all clients together. */
+const maxUnreadBytes = 536_870_912;
 
 export class Clients {
   readonly #limits: ClientLimits;
+  readonly #clock: Clock;
+  readonly #backlog: Backlog;
   readonly #byName = new Map<string, Client>();
 
-  constructor(limits: ClientLimits) {
+  constructor(limits: ClientLimits, clock: Clock) {
     this.#limits = limits;
+    this.#clock = clock;
+    this.#backlog = new Backlog(maxUnreadBytes, clock);
   }
 
   of(name: string): Client {
     const found = this.#byName.get(name);
     if (found) return found;
     if (this.#byName.size >= maxRemembered) for (const [other, { isGone }] of this.#byName) if (isGone) this.#byName.delete(other);
-    const client = new Client(name, this.#limits);
+    const client = new Client(name, this.#limits, new Backlog(this.#limits.clientBytes, this.#clock, this.#backlog));
     this.#byName.set(name, client);
     return client;
   }

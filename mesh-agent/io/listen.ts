@@ -6,6 +6,8 @@ import { connect, type ListenOptions, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 import { contain } from '#runtime/exceptions.ts';
 import { startListening } from '#runtime/net/listen.ts';
+import type { Clock } from '#runtime/ports.ts';
+import { repeat } from '#runtime/time/periodic.ts';
 import { type ErrorDetails, PhotonError } from '#model/errors.ts';
 import { type Address, formatAddress, type LocalAddress } from '#mesh-agent/config/config.ts';
 import { ListeningSocket } from '#mesh-agent/processes/messages.ts';
@@ -159,11 +161,16 @@ export function closeServer(server: Server): Promise<void> {
 const sweepMs = 50;
 
 /** Waits for the last connection, closes idle ones as they appear, and aborts the rest after drainMs. */
-export async function drained(closed: Promise<void>, drainMs: number, open: { closeIdle: () => void; abort: () => void }): Promise<void> {
+export async function drained(
+  clock: Clock,
+  closed: Promise<void>,
+  drainMs: number,
+  open: { closeIdle: () => void; abort: () => void },
+): Promise<void> {
   open.closeIdle();
-  const sweep = setInterval(contain('drain', undefined, open.closeIdle), sweepMs);
-  const deadline = setTimeout(contain('drain', { destroy: open.abort }, open.abort), drainMs);
+  const sweep = repeat(clock, sweepMs, 'drain', open.closeIdle);
+  const deadline = clock.after(drainMs, contain('drain', { destroy: open.abort }, open.abort));
   await closed;
-  clearInterval(sweep);
-  clearTimeout(deadline);
+  sweep.cancel();
+  deadline.cancel();
 }

@@ -3,7 +3,7 @@
 // known.
 import type { Duplex } from 'node:stream';
 import { contain } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 
 /**
  * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data in time (in some
@@ -33,7 +33,7 @@ function isMethodByte(byte: number): boolean {
 }
 
 /** Never rejects. Leaves the stream paused, with all its bytes. */
-export function detect(stream: Duplex, timeoutMs: number): Promise<Spoken> {
+export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise<Spoken> {
   // A stream that ended earlier does not emit its end again.
   if (stream.readableEnded || stream.destroyed) return Promise.resolve('closed');
   return new Promise((resolve) => {
@@ -62,7 +62,7 @@ export function detect(stream: Duplex, timeoutMs: number): Promise<Spoken> {
     const onGone = contain('connection', owner, () => finish('closed'));
     // On timeout, the bytes of an incomplete method pass unchanged.
     const onLate = contain('connection', owner, () => finish(seen > 0 ? 'opaque' : 'silent'));
-    const giveUp = deadline(timeoutMs, onLate);
+    const giveUp = clock.deadline(timeoutMs, onLate);
     stream.on('readable', onReadable);
     stream.once('end', onGone);
     stream.once('error', onGone);

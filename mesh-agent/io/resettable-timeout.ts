@@ -1,8 +1,9 @@
 // A deadline that each request can reset without creating a new timer.
 import { contain, type Owner } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 
 export class Alarm {
+  readonly #clock: Clock;
   readonly #fire: () => void;
   /** Monotonic, ms. */
   #at = Number.POSITIVE_INFINITY;
@@ -13,12 +14,13 @@ export class Alarm {
    * Calls `ring` when the deadline passes without `clear` or a later `set`. An exception destroys the owner (see
    * src/runtime/exceptions.ts).
    */
-  constructor(what: string, owner: Owner, ring: () => void) {
+  constructor(clock: Clock, what: string, owner: Owner, ring: () => void) {
+    this.#clock = clock;
     this.#fire = contain(what, owner, () => this.#look(ring));
   }
 
   set(ms: number): void {
-    this.#at = performance.now() + ms;
+    this.#at = this.#clock.monotonic() + ms;
     if (this.#at < this.#firesAt) this.#fireAfter(ms);
   }
 
@@ -34,15 +36,15 @@ export class Alarm {
 
   #fireAfter(ms: number): void {
     this.#giveUp?.();
-    this.#firesAt = performance.now() + ms;
+    this.#firesAt = this.#clock.monotonic() + ms;
     // Whole milliseconds, as node groups timers of the same length.
-    this.#giveUp = deadline(Math.ceil(ms), this.#fire);
+    this.#giveUp = this.#clock.deadline(Math.ceil(ms), this.#fire);
   }
 
   #look(ring: () => void): void {
     this.#firesAt = Number.POSITIVE_INFINITY;
     if (this.#at === Number.POSITIVE_INFINITY) return;
-    const leftMs = this.#at - performance.now();
+    const leftMs = this.#at - this.#clock.monotonic();
     if (leftMs > 0) return this.#fireAfter(leftMs);
     this.clear();
     ring();

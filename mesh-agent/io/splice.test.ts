@@ -7,9 +7,13 @@ import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { continueAfterExceptions } from '#runtime/exceptions.ts';
 import { silentLog } from '#runtime/log.ts';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Backlog } from '#http2/backlog.ts';
-import { defaultLimits } from '#http2/limits.ts';
-import { type Joined, resetStream, splice } from './splice.ts';
+import { type Joined, resetStream, type SpliceOptions, splice } from './splice.ts';
+
+function optionsOn(clock: SimulatedClock): SpliceOptions {
+  return { idleMs: 60_000, halfClosedIdleMs: 5000, backlog: new Backlog(1e9, clock), clock };
+}
 
 const states: Record<string, (socket: Socket) => void> = {
   open: () => undefined,
@@ -49,7 +53,7 @@ test('if one side had ended before the connection, the other side ends too', asy
   await once(near.resume(), 'end');
   const far = to(app);
   await once(far, 'connect');
-  const { end } = await splice(near, far, { idleMs: 5000, halfClosedIdleMs: 5000, backlog: defaultLimits.backlog });
+  const { end } = await splice(near, far, optionsOn(new SimulatedClock()));
   assert.equal(end, 'done');
   assert.equal((await client.toArray()).join(''), 'bye');
   for (const one of [app, server]) one.close();
@@ -66,18 +70,35 @@ test('a pair that must leave ends cleanly, even if neither peer closes its side'
   };
   const [client, app] = await Promise.all([connected(), connected()]);
   const joined = Promise.withResolvers<Joined>();
-  const spliced = splice(
-    client.near,
-    app.near,
-    { idleMs: 60_000, halfClosedIdleMs: 60_000, backlog: defaultLimits.backlog },
-    joined.resolve,
-  );
-  await waitFor('the pair to be idle', async () => (await joined.promise).quietMs > 0);
+  const clock = new SimulatedClock();
+  const spliced = splice(client.near, app.near, optionsOn(clock), joined.resolve);
+  await clock.advance(1);
   (await joined.promise).leave();
   await Promise.all([client.ended, app.ended]);
+  await clock.advance(1000);
   assert.deepEqual(await spliced, { end: 'done', forth: 0, back: 0 });
   for (const { peer } of [client, app]) peer.destroy();
 });
+
+for (const [state, limit, last] of [
+  ['an open', 'idleMs', 'x'],
+  ['a half-closed', 'halfClosedIdleMs', null],
+] as const) {
+  test(`${state} pair ends ${limit} after its last traffic`, async () => {
+    const clock = new SimulatedClock();
+    const options = optionsOn(clock);
+    const inMemory = (): Duplex => new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
+    const [client, app] = [inMemory(), inMemory()];
+    const ended = splice(client, app, options).then(({ end }) => [end, clock.monotonic()]);
+    await clock.advance(1000);
+    client.push(last);
+    await clock.advance(1000);
+    app.push('x');
+    await clock.advance(2 * options.idleMs);
+    assert.deepEqual(await ended, ['idle', 2000 + options[limit]]);
+    assert.deepEqual([client.destroyed, app.destroyed, clock.pending], [true, true, 0]);
+  });
+}
 
 test('an exception at the end of a pair does not leave it open', async () => {
   // As in the program, which continues after an exception.
@@ -92,7 +113,8 @@ test('an exception at the end of a pair does not leave it open', async () => {
   const client = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
   // It never takes a byte.
   const app = new Duplex({ read: () => undefined, write: () => undefined });
-  const spliced = splice(client, app, { idleMs: 60_000, halfClosedIdleMs: 60_000, backlog: new Faulty(1e9) });
+  const clock = new SimulatedClock();
+  const spliced = splice(client, app, { ...optionsOn(clock), backlog: new Faulty(1e9, clock) });
   client.push(Buffer.alloc(100_000));
   await waitFor('bytes to wait', () => app.writableLength > 0);
   client.destroy();

@@ -6,6 +6,7 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#runtime/exceptions.ts';
+import type { Clock, Timer } from '#runtime/ports.ts';
 import type { Goaway } from '#mesh-agent/http2/goaway.ts';
 import type { Backlog } from '#http2/backlog.ts';
 import { UnreadBytes } from './unread-bytes.ts';
@@ -20,6 +21,7 @@ export interface IdleLimits {
 export interface SpliceOptions extends IdleLimits {
   /** Of the client that opened the first stream. */
   backlog: Backlog;
+  clock: Clock;
   /** Present if the second stream may be an HTTP/2 server. */
   goaway?: Goaway;
 }
@@ -104,22 +106,25 @@ class Splice implements Joined {
   readonly #a: Duplex;
   readonly #b: Duplex;
   readonly #options: SpliceOptions;
+  readonly #clock: Clock;
   readonly #resolve: (spliced: Spliced) => void;
   readonly #unread: UnreadBytes;
   readonly #bytes = { forth: 0, back: 0 };
-  #movedAt = performance.now();
+  #movedAt: number;
   #ended = new Set<Duplex>();
   #finished = false;
   #lingering = false;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   isAwaited = false;
 
   constructor(a: Duplex, b: Duplex, options: SpliceOptions, resolve: (spliced: Spliced) => void) {
     this.#a = a;
     this.#b = b;
     this.#options = options;
+    this.#clock = options.clock;
     this.#resolve = resolve;
-    this.#unread = new UnreadBytes(options.backlog, this);
+    this.#movedAt = options.clock.monotonic();
+    this.#unread = new UnreadBytes(options.backlog, options.clock, this);
   }
 
   start(): void {
@@ -131,14 +136,14 @@ class Splice implements Joined {
 
   get quietMs(): number {
     const isEnding = this.#finished || this.#lingering || this.#ended.size > 0;
-    return isEnding || this.#a.writableLength + this.#b.writableLength > 0 ? 0 : performance.now() - this.#movedAt;
+    return isEnding || this.#a.writableLength + this.#b.writableLength > 0 ? 0 : this.#clock.monotonic() - this.#movedAt;
   }
 
   leave(): void {
     if (this.#options.goaway?.isHttp2) return this.sendGoaway();
     if (this.quietMs === 0) return;
     this.#lingering = true;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     const end = (): void => {
       this.#b.end();
       this.#a.end();
@@ -160,7 +165,7 @@ class Splice implements Joined {
     const goaway = direction === 'back' ? this.#options.goaway : undefined;
     const pass = (chunk: Buffer): void => {
       if (this.#finished) return;
-      this.#movedAt = performance.now();
+      this.#movedAt = this.#clock.monotonic();
       this.isAwaited = direction === 'forth';
       // The receiver closed after it had received everything.
       if (!to.writable) return;
@@ -170,12 +175,12 @@ class Splice implements Joined {
       this.#unread.count(this.#a, this.#b);
     };
     const goOn = (): void => {
-      this.#movedAt = performance.now();
+      this.#movedAt = this.#clock.monotonic();
       from.resume();
       if (!this.#finished) this.#unread.count(this.#a, this.#b);
     };
     const end = (): void => {
-      this.#movedAt = performance.now();
+      this.#movedAt = this.#clock.monotonic();
       this.#ended.add(from);
       // A disconnected peer may already have closed the other side.
       if (to.writable) to.end(contain(what, this, () => this.#settle()));
@@ -203,17 +208,18 @@ class Splice implements Joined {
       'end',
       contain(what, this, () => this.#finish('done')),
     );
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#linger(to);
   }
 
   /** Closing with unread bytes resets the connection and loses sent data: read on until everything is sent, and a while longer. */
   #linger(to: Duplex): void {
     const look = (): void => {
-      if (to.writableFinished || to.destroyed || performance.now() - this.#movedAt > this.#options.halfClosedIdleMs) this.#finish('done');
+      if (to.writableFinished || to.destroyed || this.#clock.monotonic() - this.#movedAt > this.#options.halfClosedIdleMs)
+        this.#finish('done');
       else this.#linger(to);
     };
-    this.#timer = setTimeout(contain(what, this, look), lingerMs);
+    this.#timer = this.#clock.after(lingerMs, contain(what, this, look));
   }
 
   /** Both directions have ended, and everything is sent. */
@@ -228,16 +234,16 @@ class Splice implements Joined {
   #watch(delayMs: number): void {
     const look = (): void => {
       const limitMs = this.#ended.size > 0 ? this.#options.halfClosedIdleMs : this.#options.idleMs;
-      const leftMs = limitMs - (performance.now() - this.#movedAt);
+      const leftMs = limitMs - (this.#clock.monotonic() - this.#movedAt);
       if (leftMs <= 0) this.#finish('idle');
       else this.#watch(leftMs);
     };
-    this.#timer = setTimeout(contain(what, this, look), Math.min(delayMs, this.#options.halfClosedIdleMs));
+    this.#timer = this.#clock.after(Math.min(delayMs, this.#options.halfClosedIdleMs), contain(what, this, look));
   }
 
   #finish(end: Spliced['end']): void {
     if (this.#finished) return;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     for (const stream of [this.#a, this.#b]) {
       // Ignore late errors of a stream that is being destroyed.
       stream.on('error', () => undefined);

@@ -1,17 +1,21 @@
 // The bytes that wait in a connection because a peer does not read them, as a part of its client's backlog.
 // Guarantees: counts at once what exceeds the buffer of a stream; a connection that must make room is destroyed.
 import type { Duplex } from 'node:stream';
+import type { Clock } from '#runtime/ports.ts';
 import type { Backlog } from '#http2/backlog.ts';
 
 export class UnreadBytes {
   readonly #backlog: Backlog;
+  readonly #clock: Clock;
   readonly #owner: { destroy(error: Error): unknown };
   keptBytes = 0;
-  movedAt = performance.now();
+  movedAt: number;
 
-  constructor(backlog: Backlog, owner: { destroy(error: Error): unknown }) {
+  constructor(backlog: Backlog, clock: Clock, owner: { destroy(error: Error): unknown }) {
     this.#backlog = backlog;
+    this.#clock = clock;
     this.#owner = owner;
+    this.movedAt = clock.monotonic();
   }
 
   /** Call this last in an event, after a stream asked to wait and after it continued. Without streams nothing waits any more. */
@@ -19,7 +23,7 @@ export class UnreadBytes {
     const bytes = streams.reduce((sum, { destroyed, writableLength }) => sum + (destroyed ? 0 : writableLength), 0);
     const change = bytes - this.keptBytes;
     if (change === 0) return;
-    if (change < 0) this.movedAt = performance.now();
+    if (change < 0) this.movedAt = this.#clock.monotonic();
     this.keptBytes = bytes;
     this.#backlog.change(this, change);
   }

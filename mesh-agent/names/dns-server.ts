@@ -3,6 +3,8 @@
 // answers, and the others do; queries from outside of the machine are ignored.
 import type { Socket } from 'node:net';
 import { contain } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
+import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';
 import type { Budget } from './budget.ts';
@@ -39,11 +41,13 @@ const idleMs = 10_000;
 const loadedMs = 2000;
 
 export class DnsServer {
+  readonly #clock: Clock;
   readonly #metrics: MeshMetrics;
   readonly #forwarder: Forwarder;
   readonly #budget: Budget;
 
   constructor(options: DnsServerOptions) {
+    this.#clock = options.clock;
     this.#metrics = options.metrics;
     this.#forwarder = new Forwarder(options);
     this.#budget = options.budget;
@@ -67,9 +71,11 @@ export class DnsServer {
 
   /** Answers the queries of a connection, one after another, until the client ends it or is silent. */
   async serve(socket: Socket, client: Client): Promise<void> {
-    socket.setTimeout(idleMs, () => socket.destroy());
+    const idle = new Alarm(this.#clock, 'dns', socket, () => socket.destroy());
+    socket.once('close', () => idle.stop());
+    idle.set(idleMs);
     try {
-      await this.#budget.during(client.caller, 'dnsConnections', () => this.#serve(socket, client));
+      await this.#budget.during(client.caller, 'dnsConnections', () => this.#serve(socket, client, idle));
     } catch (thrown) {
       // The client has disconnected, or was silent.
       if (!socket.destroyed) throw thrown;
@@ -77,15 +83,17 @@ export class DnsServer {
     socket.destroySoon();
   }
 
-  async #serve(socket: Socket, client: Client): Promise<void> {
+  async #serve(socket: Socket, client: Client, idle: Alarm): Promise<void> {
     let received = Buffer.alloc(0);
     // Reads on only after an answer was sent, so that nothing accumulates here.
     for await (const part of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      idle.set(idleMs);
       received = Buffer.concat([received, part]);
       for (let message = firstMessage(received); message; message = firstMessage(received)) {
         received = received.subarray(message.length + 2);
         const answer = this.admits(client) ? await this.answer(message, client, true) : undefined;
         if (!answer || !(await written(socket, framed(answer)))) return;
+        idle.set(idleMs);
       }
       if (received.length >= 2 && received.readUInt16BE(0) > maxQueryBytes) return;
     }

@@ -236,7 +236,7 @@ export class Names {
     this.#noteRefusal(socket.remoteAddress ?? '', service, failure);
     if (this.#own.size >= maxRefused) return resetStream(socket);
     this.#keep(socket);
-    if ((await detect(socket, this.#ports.limits.detectMs)) !== 'http1') return resetStream(socket);
+    if ((await detect(this.#ports.clock, socket, this.#ports.limits.detectMs)) !== 'http1') return resetStream(socket);
     socket.write(failureAnswer(failure, { keep: false, bodiless: false }), 'latin1');
     socket.destroySoon();
   }

@@ -80,9 +80,9 @@ export class Connections {
     const key = this.#keyOf(target, route);
     const found = this.#kept.get(key);
     if (found) return found;
-    const { limits } = this.#options;
+    const { clock, limits } = this.#options;
     const connect = (): Promise<Socket> => this.open(target, route);
-    const options = { connect, idleMs: limits.poolIdleMs, greetingMs: limits.lostMs, lostMs: limits.lostMs, limits };
+    const options = { connect, idleMs: limits.poolIdleMs, greetingMs: limits.lostMs, lostMs: limits.lostMs, clock, limits };
     const kept = { target, dials: new Dials(), pool: new Pool(options), sessions: new Sessions(options) };
     this.#kept.set(key, kept);
     return kept;
@@ -108,7 +108,7 @@ export class Connections {
         // Uses the revocations at the end of the handshake, not at its start.
         revoked: { has: (fingerprint) => discovery.revoked().has(fingerprint) },
         onRefused: ({ reason, spiffeId }) => refusals.note(service, spiffeId, reason),
-        now: () => clock.now(),
+        clock,
         connectMs: limits.connectMs,
         handshakeMs: limits.handshakeMs,
       });

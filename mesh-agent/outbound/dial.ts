@@ -4,7 +4,7 @@
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { type PeerVerdict, presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import type { Transport } from '#plan/security/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
@@ -22,7 +22,7 @@ export interface DialOptions {
   revoked: { has(fingerprint: string): boolean };
   /** Called with the reason if the server is not the called service. */
   onRefused: (verdict: Extract<PeerVerdict, { ok: false }>) => void;
-  now: () => number;
+  clock: Clock;
   connectMs: number;
   handshakeMs: number;
 }
@@ -39,7 +39,7 @@ export async function dial(options: DialOptions): Promise<Dialled> {
   if (transport !== 'plain' && !identity) {
     throw new CallFailure('no_identity', `calls to ${options.service} need a certificate, and this service has no valid one`);
   }
-  const tcp = await openTcp(options.address, options.connectMs);
+  const tcp = await openTcp(options.clock, options.address, options.connectMs);
   if (transport === 'plain' || !identity) return { stream: tcp, fingerprintSha256: undefined };
   try {
     return await secure(tcp, identity, options);
@@ -50,7 +50,7 @@ export async function dial(options: DialOptions): Promise<Dialled> {
 }
 
 /** Connects before a deadline. Throws CallFailure connect_failed. */
-export function openTcp({ host, port }: Address, timeoutMs: number): Promise<Socket> {
+export function openTcp(clock: Clock, { host, port }: Address, timeoutMs: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connectTcp({ host, port, allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
     const fail = (cause: Error): void => {
@@ -66,7 +66,7 @@ export function openTcp({ host, port }: Address, timeoutMs: number): Promise<Soc
       socket.removeListener('error', onError);
       resolve(socket);
     });
-    const giveUp = deadline(timeoutMs, onLate);
+    const giveUp = clock.deadline(timeoutMs, onLate);
     socket.on('error', ignoreError);
     socket.once('error', onError);
     socket.once('connect', onConnect);
@@ -105,7 +105,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
     const onLate = contain(what, owner, () => broken(`timed out after ${options.handshakeMs} ms`));
     const onError = contain(what, owner, owner.destroy);
     const onClose = contain(what, owner, () => broken('the connection closed'));
-    const giveUp = deadline(options.handshakeMs, onLate);
+    const giveUp = options.clock.deadline(options.handshakeMs, onLate);
     const shaken = (): void => {
       giveUp();
       tls.removeListener('error', onError);
@@ -129,7 +129,7 @@ function judgeServer(tls: TLSSocket, identity: Identity, options: DialOptions): 
     anchors: identity.anchors,
     clusterId: options.clusterId,
     expect: { kind: 'service', name: options.service },
-    now: options.now(),
+    now: options.clock.now(),
     revoked: options.revoked,
     tls: { authorized: tls.authorized, error: tls.authorizationError === undefined ? undefined : String(tls.authorizationError) },
   });

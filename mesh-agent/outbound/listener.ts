@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream';
 import { Field } from '#http2/field.ts';
 import { retryOnce } from '#runtime/exceptions.ts';
 import type { CalledPort } from '#model/address.ts';
-import type { Log } from '#runtime/ports.ts';
+import type { Clock, Log, Random } from '#runtime/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';
 import { detect, type Spoken } from '#mesh-agent/io/protocol-detect.ts';
@@ -36,6 +36,8 @@ export interface OutboundOptions {
   /** The service's own app. */
   client: Client;
   calls: Calls;
+  clock: Clock;
+  random: Random;
   limits: Limits;
   log: Log;
   metrics: MeshMetrics;
@@ -66,17 +68,19 @@ export class Outbound {
 
   constructor(options: OutboundOptions) {
     this.#options = options;
-    this.#front = new Http1Front(
-      (downstream, request) => this.#request(downstream, request),
-      options.limits,
-      options.limits.localKeepAliveMs,
-    );
-    this.#http2 = new Http2Front((request, connection) => this.#relay(request, connection), options.limits.localKeepAliveMs);
+    const { clock, limits } = options;
+    this.#front = new Http1Front((downstream, request) => this.#request(downstream, request), {
+      clock,
+      limits,
+      keepAliveMs: limits.localKeepAliveMs,
+    });
+    this.#http2 = new Http2Front((request, connection) => this.#relay(request, connection), options, limits.localKeepAliveMs);
     this.#drain = new Drain({
       open: () => [...this.#joined],
-      leftMs: () => this.#leavesAt && this.#leavesAt - performance.now(),
+      leftMs: () => this.#leavesAt && this.#leavesAt - clock.monotonic(),
       hasOther: () => true,
-      idleMs: options.limits.drainIdleMs,
+      idleMs: limits.drainIdleMs,
+      clock,
     });
   }
 
@@ -88,7 +92,8 @@ export class Outbound {
   /** Serves a connection on the control port. */
   async control(socket: Socket): Promise<void> {
     if (!this.#admit(socket, { isHttp: true, isChecked: false })) return;
-    this.#take(socket, await detect(socket, this.#options.limits.localKeepAliveMs));
+    const { clock, limits } = this.#options;
+    this.#take(socket, await detect(clock, socket, limits.localKeepAliveMs));
   }
 
   /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
@@ -107,14 +112,14 @@ export class Outbound {
 
   /** `opaque` for a service of protocol `tcp`, where the server may speak first. */
   async #spokenTo(service: string, socket: Socket): Promise<Spoken> {
-    const { calls, limits } = this.#options;
+    const { calls, clock, limits } = this.#options;
     try {
       const { protocol = 'tcp' } = await calls.find(service);
-      return protocol === 'tcp' ? 'opaque' : await detect(socket, limits.localKeepAliveMs);
+      return protocol === 'tcp' ? 'opaque' : await detect(clock, socket, limits.localKeepAliveMs);
     } catch (thrown) {
       thrownFailure(thrown);
       // HTTP clients get the reason with the answer to their request.
-      const spoken = await detect(socket, limits.detectMs);
+      const spoken = await detect(clock, socket, limits.detectMs);
       return spoken === 'silent' ? 'opaque' : spoken;
     }
   }
@@ -127,7 +132,7 @@ export class Outbound {
 
   /** Leaves new connections to the next process: HTTP connections close with their next response, others one after another. */
   leave(withinMs: number): void {
-    this.#leavesAt = performance.now() + withinMs;
+    this.#leavesAt = this.#options.clock.monotonic() + withinMs;
     this.#leaveSessions();
     this.#drain.start();
   }
@@ -182,7 +187,7 @@ export class Outbound {
       method: request.method,
       path: request.target,
       traceparent,
-      startedAt: performance.now(),
+      startedAt: this.#options.clock.monotonic(),
     };
     await this.#logged(call, async () => {
       if (request.method === 'CONNECT') {
@@ -203,7 +208,8 @@ export class Outbound {
     const fixed = this.#fixed.get(connection);
     const traceparent = request.get(traceField) ?? beginTrace();
     const method = request.get(':method');
-    const call: Call = { protocol: 'http2', target: fixed ?? '', method, path: request.target, traceparent, startedAt: performance.now() };
+    const startedAt = this.#options.clock.monotonic();
+    const call: Call = { protocol: 'http2', target: fixed ?? '', method, path: request.target, traceparent, startedAt };
     await this.#logged(call, async () => {
       if (call.method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is supported over HTTP/1 only');
       const destination = fixed === undefined ? destinationOf({ target: request.target, fields: request }, await this.#scope()) : undefined;
@@ -250,13 +256,13 @@ export class Outbound {
   /** Throws CallFailure before any data was sent to the local peer. */
   async #pass(socket: Duplex, target: string): Promise<void> {
     const unasked = { method: undefined, path: undefined, traceparent: undefined };
-    const call: Call = { protocol: 'tcp', target, ...unasked, startedAt: performance.now() };
+    const call: Call = { protocol: 'tcp', target, ...unasked, startedAt: this.#options.clock.monotonic() };
     await this.#logged(call, () => this.#connected(call, (opened) => this.#join(socket, opened, call)));
   }
 
   async #join(socket: Duplex, { stream, instanceId, transport }: Opened, call: Call): Promise<void> {
-    const { limits, metrics, service, client } = this.#options;
-    const options = { ...limits, backlog: client.backlog };
+    const { limits, metrics, service, client, clock } = this.#options;
+    const options = { ...limits, backlog: client.backlog, clock };
     let pair: Joined | undefined;
     const { end, forth, back } = await splice(socket, stream, options, (joined) => this.#joined.add((pair = joined)));
     if (pair) this.#joined.delete(pair);
@@ -288,12 +294,12 @@ export class Outbound {
   }
 
   #finished(call: Call, ended: Ended, label = call.target): void {
-    const { metrics, service: source, accessLog } = this.#options;
+    const { metrics, service: source, accessLog, clock } = this.#options;
     const { status, code, headMs, ...rest } = ended;
     metrics.calls.note(source, label, ended.transport ?? 'none', code ?? status ?? 'done', headMs);
     if (!accessLog.wants(status, code)) return;
     const { startedAt, ...asked } = call;
-    accessLog.note({ side: 'outbound', source, ...asked, ...rest, status, code, durationMs: performance.now() - startedAt });
+    accessLog.note({ side: 'outbound', source, ...asked, ...rest, status, code, durationMs: clock.monotonic() - startedAt });
   }
 }
 

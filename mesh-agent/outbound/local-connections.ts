@@ -1,6 +1,7 @@
 // Connections that a service's own app has opened, on a port of its own or to a virtual address.
 import { createServer, type Server, type Socket } from 'node:net';
 import { containEach } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
 import type { LocalAddress } from '#mesh-agent/config/config.ts';
 import { closeServer, drained, listen } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
@@ -25,11 +26,11 @@ export class LocalConnections {
   }
 
   /** Resets those that do not end within drainMs. `closeIdle` closes what waits for a request. */
-  async drain(drainMs: number, closeIdle: () => void, closed = this.closed()): Promise<void> {
+  async drain(clock: Clock, drainMs: number, closeIdle: () => void, closed = this.closed()): Promise<void> {
     const abort = (): void => {
       for (const socket of this.#open) resetStream(socket);
     };
-    await drained(closed, drainMs, { closeIdle, abort });
+    await drained(clock, closed, drainMs, { closeIdle, abort });
   }
 }
 
@@ -43,10 +44,11 @@ export interface LocalPortOptions {
   address: LocalAddress;
   take: (socket: Socket) => Promise<void>;
   closeIdle: () => void;
+  clock: Clock;
 }
 
 /** Throws PhotonError `port_taken`. */
-export async function openLocalPort({ address, take, closeIdle }: LocalPortOptions): Promise<LocalPort> {
+export async function openLocalPort({ address, take, closeIdle, clock }: LocalPortOptions): Promise<LocalPort> {
   const open = new LocalConnections();
   const onConnection = (socket: Socket): Promise<void> => {
     open.add(socket);
@@ -57,5 +59,5 @@ export async function openLocalPort({ address, take, closeIdle }: LocalPortOptio
     containEach('connection', onConnection),
   );
   await listen(server, address);
-  return { stop: (drainMs) => open.drain(drainMs, closeIdle, closeServer(server)), leave: () => closeServer(server) };
+  return { stop: (drainMs) => open.drain(clock, drainMs, closeIdle, closeServer(server)), leave: () => closeServer(server) };
 }

@@ -159,9 +159,9 @@ export class Calls {
 
   /** Makes one HTTP/1 request. Resolves when the response is complete or truncated; throws CallFailure if none has begun. */
   request(target: string, call: HttpCall): Promise<Carried> {
-    const { limits } = this.#options;
+    const { clock, limits } = this.#options;
     const unsentBy = call.request.body === 0 ? appUnreachable : undefined;
-    const options = { ...call, unsentBy, dropFromAnswer: noneDropped, splice: limits };
+    const options = { ...call, unsentBy, dropFromAnswer: noneDropped, splice: limits, clock };
     return this.#carry(target, {
       repeatable: isRepeatable(call.request),
       run: (route, headTimeoutMs) => exchange({ ...options, headTimeoutMs, pool: this.#connections.keptFor(target, route).pool }),
@@ -170,7 +170,7 @@ export class Calls {
 
   /** The same for a request over HTTP/2. */
   relay(target: string, request: Http2Request, head: readonly Field[]): Promise<Carried> {
-    const options = { request, head, dropFromAnswer: noneDropped };
+    const options = { request, head, dropFromAnswer: noneDropped, clock: this.#options.clock };
     return this.#carry(target, {
       repeatable: false,
       run: (route, headTimeoutMs) => relay({ ...options, headTimeoutMs, sessions: this.#connections.keptFor(target, route).sessions }),

@@ -2,8 +2,7 @@
 // Guarantees: this process starts the next one, which listens on the same sockets before this one stops accepting; if the next one does not
 // serve in time, it is ended, and this one continues; the admin socket reports both until this one has ended.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { deadline } from '#runtime/time/deadline.ts';
-import type { Launch } from '#runtime/ports.ts';
+import type { Clock, Launch } from '#runtime/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallView, ConnectionView } from '#model/sidecar-view.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
@@ -51,14 +50,16 @@ export function listeningBefore(where: string, worker = 0): Promise<Listening> {
 
 export class Succession implements AdminAnswers {
   readonly #serving: Serving;
+  readonly #clock: Clock;
   #asked = Promise.withResolvers<void>();
   readonly #replaced = Promise.withResolvers<void>();
   #next: Promise<{ pid: number }> | undefined;
   /** Those that the previous process had seen when this one took over. */
   #seenBefore: CallView[] = [];
 
-  constructor(serving: Serving) {
+  constructor(serving: Serving, clock: Clock) {
     this.#serving = serving;
+    this.#clock = clock;
   }
 
   /** Resolves when the next process serves. */
@@ -69,7 +70,7 @@ export class Succession implements AdminAnswers {
   /** Whether another process takes over, if it starts within this time. After each one that fails, waits as long for the next. */
   async isReplacedSoon(withinMs: number): Promise<boolean> {
     for (;;) {
-      await Promise.race([this.#asked.promise, new Promise((resolve) => setTimeout(resolve, withinMs))]);
+      await Promise.race([this.#asked.promise, this.#clock.sleep(withinMs)]);
       if (!this.#next) return false;
       const isServing = await this.#next.then(
         () => true,
@@ -128,7 +129,7 @@ export class Succession implements AdminAnswers {
     try {
       await this.#served(child);
     } catch (thrown) {
-      await ended(child);
+      await ended(child, this.#clock);
       await this.#serving.hold(false);
       throw thrown;
     }
@@ -144,7 +145,7 @@ export class Succession implements AdminAnswers {
             next: 'Check its log. The current sidecar continues',
           }),
         );
-      const giveUp = deadline(startMs, () => failed(`timed out after ${startMs / 1000} s`));
+      const giveUp = this.#clock.deadline(startMs, () => failed(`timed out after ${startMs / 1000} s`));
       openLine(child, {
         listeningAt: (where: string, worker: number) => this.#serving.listeningAt(where, worker),
         connections: (service: string, instance: string | undefined) => this.connections(service, instance),
@@ -175,12 +176,12 @@ function missingIn(next: readonly ServedService[], previous: readonly ServedServ
 }
 
 /** Ends a process and its children. It may already have accepted connections, which get some time to finish. */
-async function ended(child: ChildProcess): Promise<void> {
+async function ended(child: ChildProcess, clock: Clock): Promise<void> {
   const { pid } = child;
   if (pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   const exit = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   child.kill('SIGINT');
-  const giveUp = deadline(endMs, () => process.kill(-pid, 'SIGKILL'));
+  const giveUp = clock.deadline(endMs, () => process.kill(-pid, 'SIGKILL'));
   await exit;
   giveUp();
 }

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import PQueue from 'p-queue';
 import { contain } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';
@@ -83,7 +83,7 @@ export class Call implements StreamUser {
   drained(): Promise<void> {
     if (!this.#isBlocked || this.isOver) return Promise.resolve();
     return new Promise((resolve) => {
-      const cancelDeadline = deadline(limits.maxStalledMs, () => {
+      const cancelDeadline = systemClock.deadline(limits.maxStalledMs, () => {
         this.#stream.reset(errors.enhanceYourCalm);
         resolve();
       });
@@ -184,26 +184,22 @@ export class ClientCalls {
   ) {
     this.#client = client;
     socket.setNoDelay(true);
-    this.#connection = new Connection(
-      socket,
-      { ...http2Limits, backlog: client.backlog },
-      {
-        onRequest: (stream, fields, isEnd) => {
-          this.#count();
-          const call = new Call(stream, this);
-          this.#open.add(call);
-          onCall(call, fields);
-          if (this.#isStopping) call.user?.onStop?.();
-          if (isEnd) this.requestComplete(call);
-        },
-        onOver: () => this.#count(),
-        onClose: () => {
-          clearTimeout(this.#progressTimer);
-          clearTimeout(this.#loadTimer);
-          onClose();
-        },
+    this.#connection = new Connection(socket, { ...http2Limits, backlog: client.backlog }, systemClock, {
+      onRequest: (stream, fields, isEnd) => {
+        this.#count();
+        const call = new Call(stream, this);
+        this.#open.add(call);
+        onCall(call, fields);
+        if (this.#isStopping) call.user?.onStop?.();
+        if (isEnd) this.requestComplete(call);
       },
-    );
+      onOver: () => this.#count(),
+      onClose: () => {
+        clearTimeout(this.#progressTimer);
+        clearTimeout(this.#loadTimer);
+        onClose();
+      },
+    });
   }
 
   #count(): void {

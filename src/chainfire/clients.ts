@@ -1,5 +1,6 @@
 // What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an address.
 // Guarantees: a client that reaches a limit is refused, and others are not affected.
+import { systemClock } from '#runtime/time/clock.ts';
 import { networkOf } from '#model/address.ts';
 import { Backlog } from '#http2/backlog.ts';
 
@@ -28,7 +29,7 @@ export class Client {
 
   constructor(limits: ClientLimits) {
     this.limits = limits;
-    this.backlog = new Backlog(limits.unreadBytes);
+    this.backlog = new Backlog(limits.unreadBytes, systemClock);
   }
 
   /** Its next requests have to wait for the next turn of the event loop. */

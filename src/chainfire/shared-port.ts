@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { contain, containEach } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import type { Pages } from './answers.ts';
 import type { GrpcServer } from './grpc.ts';
 
@@ -29,7 +29,7 @@ export class SharedPort {
   take(socket: Socket, certificateNames: readonly string[]): void {
     const owner = { destroy: () => socket.destroy() };
     let seen = Buffer.alloc(0);
-    const giveUp = deadline(exchangeMs, owner.destroy);
+    const giveUp = systemClock.deadline(exchangeMs, owner.destroy);
     this.#others.add(socket);
     const forget = (): void => {
       giveUp();

@@ -6,7 +6,7 @@
 // Callers must: read the body of the response, or call `discard()`.
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { parseCalledName } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { errorHeader, meshFailureOf } from './failures.ts';
@@ -137,7 +137,7 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
     let timedOut = false;
     const giveUp =
       timeoutMs > 0
-        ? deadline(timeoutMs, () => {
+        ? systemClock.deadline(timeoutMs, () => {
             timedOut = true;
             req.destroy();
           })

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Backlog } from './backlog.ts';
 
 test('over the limit, the connection that holds much and reads nothing ends', () => {
-  const now = performance.now();
+  const clock = new SimulatedClock();
   const ended: string[] = [];
   const holder = (name: string, keptBytes: number, stoodForMs: number) => ({
     keptBytes,
-    movedAt: now - stoodForMs,
+    movedAt: clock.monotonic() - stoodForMs,
     tooSlow: () => void ended.push(name),
   });
   const all = [
@@ -16,7 +17,7 @@ test('over the limit, the connection that holds much and reads nothing ends', ()
     holder('idle for an hour', 1, 3_600_000),
     holder('new', 100, 0),
   ];
-  const backlog = new Backlog(1000);
+  const backlog = new Backlog(1000, clock);
   for (const one of all) backlog.change(one, one.keptBytes);
   assert.deepEqual(ended, ['stopped reader, less data']);
 });

@@ -1,5 +1,6 @@
 // The bytes that wait to be sent, over all connections that share this backlog.
 // Guarantees: over the limit one connection ends: the one with the largest product of waiting bytes and time without progress.
+import type { Clock } from '#runtime/ports.ts';
 
 interface Holder {
   /** Waiting bytes of all its streams, plus what the connection keeps for them. */
@@ -16,13 +17,15 @@ const [highShare, fullShare] = [0.25, 0.5];
 
 export class Backlog {
   readonly #mostBytes: number;
+  readonly #clock: Clock;
   readonly #whole: Backlog | undefined;
   readonly #holders = new Set<Holder>();
   #bytes = 0;
 
   /** `whole`: a backlog of which this one is a part. */
-  constructor(mostBytes: number, whole?: Backlog) {
+  constructor(mostBytes: number, clock: Clock, whole?: Backlog) {
     this.#mostBytes = mostBytes;
+    this.#clock = clock;
     this.#whole = whole;
   }
 
@@ -51,7 +54,7 @@ export class Backlog {
 
   #endWorst(latest: Holder): void {
     const most = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     const burden = ({ keptBytes, movedAt }: Holder): number => keptBytes * (now - movedAt);
     let worst: Holder | undefined;
     for (const one of this.#holders) {

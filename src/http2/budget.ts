@@ -1,15 +1,19 @@
 // A token bucket: how often a peer may do something.
+import type { Clock } from '#runtime/ports.ts';
 
 export class Budget {
   readonly #burst: number;
   readonly #perMs: number;
+  readonly #clock: Clock;
   #left: number;
-  #at = performance.now();
+  #at: number;
 
-  constructor({ burst, perS }: { burst: number; perS: number }) {
+  constructor({ burst, perS }: { burst: number; perS: number }, clock: Clock) {
     this.#burst = burst;
     this.#perMs = perS / 1000;
+    this.#clock = clock;
     this.#left = burst;
+    this.#at = clock.monotonic();
   }
 
   /** Takes tokens. False if too few are left. */
@@ -26,7 +30,7 @@ export class Budget {
   }
 
   #refill(): void {
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     this.#left = Math.min(this.#burst, this.#left + (now - this.#at) * this.#perMs);
     this.#at = now;
   }

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
 import { after, describe, it } from 'node:test';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Backlog } from './backlog.ts';
 import { Connection, type ConnectionUser } from './connection.ts';
 import { Field, valueOf } from './field.ts';
@@ -73,17 +74,20 @@ class Answer implements StreamUser {
   }
 }
 
+const clock = new SimulatedClock();
+const limits = { ...defaultLimits, backlog: new Backlog(Number.POSITIVE_INFINITY, clock) };
+
 async function clientTo(port: number): Promise<Connection> {
   const socket = connectTcp(port, '127.0.0.1');
   const ready = Promise.withResolvers<void>();
-  const client = new Connection(socket, defaultLimits, { onReady: ready.resolve, onClose: () => ready.reject(new Error('closed')) });
+  const client = new Connection(socket, limits, clock, { onReady: ready.resolve, onClose: () => ready.reject(new Error('closed')) });
   await ready.promise;
   return client;
 }
 
 describe('an HTTP/2 connection', () => {
   it('serves a node:http2 client', async () => {
-    const port = await listening(createTcpServer((socket) => void new Connection(socket, defaultLimits, echo)));
+    const port = await listening(createTcpServer((socket) => void new Connection(socket, limits, clock, echo)));
     const session = connect(`http://127.0.0.1:${port}`);
     for (let at = 0; at < 50; at++) {
       const stream = session.request({ ':method': 'POST', ':path': `/${at}`, 'x-repeated': 'again', 'x-new': String(at) });
@@ -124,10 +128,10 @@ describe('an HTTP/2 connection', () => {
 
   for (const place of ['head', 'trailers']) {
     it(`counts the ${place} of open requests, and ends the connection over the limit`, async () => {
-      const backlog = new Backlog(1_000_000);
+      const backlog = new Backlog(1_000_000, clock);
       const closed = Promise.withResolvers<void>();
       const server: ConnectionUser = { onRequest: () => undefined, onClose: closed.resolve };
-      const port = await listening(createTcpServer((socket) => void new Connection(socket, { ...defaultLimits, backlog }, server)));
+      const port = await listening(createTcpServer((socket) => void new Connection(socket, { ...limits, backlog }, clock, server)));
       const client = await clientTo(port);
       const head = fieldsOf({ ':method': 'GET', ':scheme': 'http', ':authority': 'a', ':path': '/' });
       const long = fieldsOf({ 'x-long': 'x'.repeat(100_000) });
@@ -147,9 +151,17 @@ describe('an HTTP/2 connection', () => {
     ['<!DOCTYPE html>', /^the server does not speak HTTP\/2: /],
   ] as const) {
     it(`reports why a server's first bytes are not HTTP/2: ${answer.trim()}`, async () => {
-      const port = await listening(createTcpServer((socket) => void socket.on('error', () => undefined).write(answer)));
+      const port = await listening(
+        createTcpServer(
+          (socket) =>
+            void socket
+              .on('error', () => undefined)
+              .resume()
+              .write(answer),
+        ),
+      );
       const closed = Promise.withResolvers<void>();
-      const client = new Connection(connectTcp(port, '127.0.0.1'), defaultLimits, { onClose: closed.resolve });
+      const client = new Connection(connectTcp(port, '127.0.0.1'), limits, clock, { onClose: closed.resolve });
       await closed.promise;
       assert.match(client.violation ?? '', message);
     });
@@ -165,7 +177,7 @@ describe('an HTTP/2 connection', () => {
       },
       onClose: () => undefined,
     };
-    const port = await listening(createTcpServer((socket) => void (connection = new Connection(socket, defaultLimits, refusing))));
+    const port = await listening(createTcpServer((socket) => void (connection = new Connection(socket, limits, clock, refusing))));
     const client = await clientTo(port);
     for (let count = 0; count < 3; count++) {
       const answer = new Answer();

@@ -4,7 +4,7 @@
 // Callers must: leave the socket's data to this class, and call `consumed` for the bytes they received.
 import type { Duplex } from 'node:stream';
 import { contain, endOwner, retryOnce } from '#runtime/exceptions.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import type { Clock } from '#runtime/ports.ts';
 import { Budget } from './budget.ts';
 import { Blocks, type HeaderBlock } from './header-blocks.ts';
 import { type Field, sizeOf, valueOf } from './field.ts';
@@ -64,6 +64,7 @@ export class Connection implements Carrier {
   readonly socket: Duplex;
   readonly #user: ConnectionUser;
   readonly limits: Http2Limits;
+  readonly #clock: Clock;
   readonly #isServer: boolean;
   readonly #sender: Sender;
   readonly #frames = new FrameReader();
@@ -95,8 +96,8 @@ export class Connection implements Carrier {
   #lastAcceptedId = Number.POSITIVE_INFINITY;
   #isClosing = false;
   /** Monotonic ms of the peer's last frame, and of the last part of a response. */
-  lastReceivedAt = performance.now();
-  lastResponseAt = this.lastReceivedAt;
+  lastReceivedAt: number;
+  lastResponseAt: number;
   /** Streams that this side has reset. */
   resetsSent = 0;
   /** The peer refuses requests, or reports too many of them. */
@@ -104,17 +105,20 @@ export class Connection implements Carrier {
   /** Why the connection was closed, if a rule was broken. */
   violation: string | undefined;
 
-  constructor(socket: Duplex, limits: Http2Limits, user: ConnectionUser) {
+  constructor(socket: Duplex, limits: Http2Limits, clock: Clock, user: ConnectionUser) {
     this.socket = socket;
     this.limits = limits;
+    this.#clock = clock;
     this.#user = user;
+    this.lastReceivedAt = clock.monotonic();
+    this.lastResponseAt = this.lastReceivedAt;
     this.#isServer = user.onRequest !== undefined;
     this.#prefaceLeft = this.#isServer ? preface.length : 0;
     this.#receiveWindow = limits.connectionWindowBytes;
     this.#blocks = new Blocks(limits.headerBytes);
-    this.#resets = new Budget(limits.resets);
-    this.#idleFrames = new Budget(limits.idleFrames);
-    this.#sender = new Sender({ socket, backlog: limits.backlog, owner: this, onEnd: (stream) => this.#sentAll(stream) });
+    this.#resets = new Budget(limits.resets, clock);
+    this.#idleFrames = new Budget(limits.idleFrames, clock);
+    this.#sender = new Sender({ socket, backlog: limits.backlog, clock, owner: this, onEnd: (stream) => this.#sentAll(stream) });
     this.#greet();
     this.#listen();
   }
@@ -158,7 +162,7 @@ export class Connection implements Carrier {
   }
 
   #after(ms: number, run: () => void): () => void {
-    return deadline(ms, contain(what, this, run));
+    return this.#clock.deadline(ms, contain(what, this, run));
   }
 
   // ---------------------------------------------------------------- lifecycle
@@ -413,7 +417,7 @@ export class Connection implements Carrier {
   // ---------------------------------------------------------------- received frames
 
   #read(bytes: Buffer): void {
-    this.lastReceivedAt = performance.now();
+    this.lastReceivedAt = this.#clock.monotonic();
     if (this.#isClosing) return;
     try {
       const rest = this.#prefaceLeft > 0 ? this.#readPreface(bytes) : bytes;

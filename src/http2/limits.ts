@@ -1,5 +1,5 @@
 // The limits of one HTTP/2 connection, which bound its cost to this side.
-import { Backlog } from './backlog.ts';
+import type { Backlog } from './backlog.ts';
 import { largestWindow } from './frames.ts';
 
 export interface Http2Limits {
@@ -29,7 +29,7 @@ export interface Http2Limits {
   anyAuthority?: boolean;
 }
 
-export const defaultLimits: Http2Limits = {
+export const defaultLimits: Omit<Http2Limits, 'backlog'> = {
   maxStreams: 1000,
   headerBytes: 1_048_576,
   // Odd, so that a body rarely ends exactly where the window does: see `connectionWindowBytes`.
@@ -42,5 +42,4 @@ export const defaultLimits: Http2Limits = {
   resets: { burst: 3000, perS: 250 },
   idleFrames: { burst: 10_000, perS: 1000 },
   prefaceMs: 10_000,
-  backlog: new Backlog(536_870_912),
 };

@@ -3,6 +3,7 @@
 // streams alternate, one frame each; a peer that keeps asking without reading is disconnected.
 import type { Duplex } from 'node:stream';
 import { contain } from '#runtime/exceptions.ts';
+import type { Clock } from '#runtime/ports.ts';
 import type { Backlog } from './backlog.ts';
 import { sizeOf } from './field.ts';
 import { defaultWindow, errors, flags, frame, frameHead, frameTypes, headLength, maxFrame } from './frames.ts';
@@ -26,6 +27,7 @@ const copiedBytes = 16_384;
 export interface SenderOptions {
   socket: Duplex;
   backlog: Backlog;
+  clock: Clock;
   owner: { destroy(error?: Error): void; refuse(code: number, message: string): void };
   /** The last frame of a stream's message was sent. */
   onEnd: (stream: Stream) => void;
@@ -54,17 +56,18 @@ export class Sender {
   waitingBytes = 0;
   /** Waiting DATA, buffered bytes, and the fields kept for open streams. */
   keptBytes = 0;
-  movedAt = performance.now();
+  movedAt: number;
 
   constructor(options: SenderOptions) {
-    const { socket, owner } = options;
+    const { socket, clock, owner } = options;
     this.#options = options;
     this.#socket = socket;
+    this.movedAt = clock.monotonic();
     this.#flushSoon = contain('http2_connection', owner, () => this.flush());
     socket.on(
       'drain',
       contain('http2_connection', owner, () => {
-        this.movedAt = performance.now();
+        this.movedAt = clock.monotonic();
         this.#noteUnread();
         this.pump();
       }),
@@ -240,7 +243,7 @@ export class Sender {
   }
 
   #sendPiece(stream: Stream, bytes: Buffer, isEnd: boolean): void {
-    if (bytes.length > 0) this.movedAt = performance.now();
+    if (bytes.length > 0) this.movedAt = this.#options.clock.monotonic();
     stream.sendCredit -= bytes.length;
     this.window -= bytes.length;
     if (stream.waitingBytes === 0 || bytes.length >= usefulBytes) this.#useful += 2 + bytes.length / bytesPerUpdate;

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
+import { SimulatedClock } from '#runtime/time/clock.ts';
+import { Backlog } from './backlog.ts';
 import { Connection } from './connection.ts';
 import { flags, frameHead, FrameReader, frameTypes, numberFrame, preface, settings, settingsFrame } from './frames.ts';
 import { headerBlock } from './hpack.ts';
@@ -17,9 +19,11 @@ function serverWith(streams: number): { connection: Connection; send: (...frames
   const socket = new Duplex({ read: () => undefined });
   const written: Buffer[] = [];
   socket.write = (bytes: Buffer): boolean => written.push(bytes) > 0;
+  const clock = new SimulatedClock();
   const connection = new Connection(
     socket,
-    { ...defaultLimits, maxStreams: streams },
+    { ...defaultLimits, maxStreams: streams, backlog: new Backlog(Number.POSITIVE_INFINITY, clock) },
+    clock,
     {
       onRequest: (stream) => {
         stream.head(answer);

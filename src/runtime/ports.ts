@@ -20,6 +20,11 @@ export interface Clock {
   /** Milliseconds since an arbitrary start, which never jump. For durations. */
   monotonic(): number;
   after(delayMs: number, run: () => void): Timer;
+  /**
+   * Like `after`, but data that arrived in time is read first, also after a pause of the process. Returns a function that cancels it. The
+   * timer keeps no process alive: an open connection does.
+   */
+  deadline(delayMs: number, onLate: () => void): () => void;
   /** Resolves after delayMs; rejects with PhotonError `aborted` when the signal fires. */
   sleep(delayMs: number, signal?: AbortSignal): Promise<void>;
 }

@@ -262,6 +262,7 @@ test('after the clock is set back, the last occurrence is never before the first
     now: () => clock.now() + aheadMs,
     monotonic: () => clock.monotonic(),
     after: clock.after.bind(clock),
+    deadline: clock.deadline.bind(clock),
     sleep: clock.sleep.bind(clock),
   };
   const events = await bed.recorder({ clock: wrong });

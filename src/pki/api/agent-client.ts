@@ -6,7 +6,8 @@ import type { Duplex } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { endSilent } from '#runtime/net/end-silent.ts';
-import { deadline, timeoutError } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
+import { timeoutError } from '#runtime/time/deadline.ts';
 import { PhotonError } from '#model/errors.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
@@ -97,7 +98,7 @@ export async function openChannel({ own, path, server, signal, answerMs: limitMs
   const options = { createConnection: () => socket, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
   const channel = new WebSocket(`ws://agent${path}`, options);
   // The time limit of `ws` is only for connections that it opens itself.
-  const inTime = deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+  const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
   return new Promise((resolve, reject) => {
     channel.once('open', () => {
       inTime();
@@ -185,7 +186,7 @@ function openSocket(
       if ('rootPem' in certificates || (leaf && certificates.includes(fingerprintSha256(leaf)))) resolve(socket);
       else socket.destroy(new Error('the server there does not have the certificate of the node'));
     });
-    const inTime = deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+    const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
     const stop = (): void => void socket.destroy();
     signal.addEventListener('abort', stop, { once: true });
     socket.on('error', reject);
@@ -210,7 +211,7 @@ function ask(
       headers: { ...headers, host: 'agent' },
       signal,
     });
-    const inTime = deadline(limitMs, () => request.destroy(timeoutError(limitMs)));
+    const inTime = systemClock.deadline(limitMs, () => request.destroy(timeoutError(limitMs)));
     request.on('error', reject);
     request.on('response', (response) => {
       inTime();
@@ -232,7 +233,7 @@ function ask(
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
 async function refusalOf(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
-  const inTime = deadline(limitMs, () => response.destroy());
+  const inTime = systemClock.deadline(limitMs, () => response.destroy());
   let text = '';
   let problem: unknown;
   try {

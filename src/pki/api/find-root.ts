@@ -4,7 +4,8 @@
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
-import { deadline, timeoutError } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
+import { timeoutError } from '#runtime/time/deadline.ts';
 import { PhotonError } from '#model/errors.ts';
 import { callApi, unreachable } from './client.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
@@ -84,7 +85,7 @@ function handshake({ hostname, port }: URL, timeoutMs: number): Promise<{ chain:
         socket.end().resume();
       },
     );
-    const giveUp = deadline(timeoutMs, () => socket.destroy(timeoutError(timeoutMs)));
+    const giveUp = systemClock.deadline(timeoutMs, () => socket.destroy(timeoutError(timeoutMs)));
     socket.on('error', reject);
     socket.on('close', () => {
       giveUp();

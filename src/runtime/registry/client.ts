@@ -25,7 +25,7 @@ import {
 } from '#plan/shared/registry-protocol.ts';
 import { type Answer, exchange } from '#runtime/net/http-request.ts';
 import type { Registries } from '#runtime/ports.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { dockerConfigDirectory, findLogin } from './logins.ts';
 
 export interface RegistryOptions {
@@ -101,7 +101,7 @@ export class RegistryClient implements Registries {
     if (!address) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
-    const cancel = deadline(this.#timeoutMs, () => abort.abort());
+    const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
     const { login } = await findLogin(registryOf(image), this.#configDirectory, abort.signal).finally(cancel);
     return new Repository({ host, address, reference, login, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs });
   }

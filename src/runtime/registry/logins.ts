@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { tryKill } from '#runtime/system/exec.ts';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { helperLogin, type RegistryLogin, savedLogin } from '#plan/shared/registry-login.ts';
 
 export interface FoundLogin {
@@ -61,7 +61,7 @@ function askHelper(command: string, registry: string, signal: AbortSignal): Prom
       finish(why);
     };
     const stop = (): void => kill('was stopped');
-    const giveUp = deadline(helperMs, () => kill(`did not answer within ${helperMs / 1000} s`));
+    const giveUp = systemClock.deadline(helperMs, () => kill(`did not answer within ${helperMs / 1000} s`));
     if (signal.aborted) stop();
     else signal.addEventListener('abort', stop, { once: true });
     child.once('error', (error: NodeJS.ErrnoException) =>

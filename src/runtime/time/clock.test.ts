@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MessageChannel } from 'node:worker_threads';
 import fc from '#model/testing/fast-check.ts';
 import { PhotonError } from '#model/errors.ts';
 import { SimulatedClock, systemClock } from './clock.ts';
@@ -90,4 +92,35 @@ test('until returns when the condition holds, and reports a timeout if it never 
 test('the system clock accepts delays beyond the limit of a Node timer', () => {
   const timer = systemClock.after(2 ** 40, () => assert.fail('it fired at once'));
   timer.cancel();
+});
+
+/** A later timer fires after the earlier ones, and its immediate after theirs. */
+async function pastDeadlinesOf(ms: number): Promise<void> {
+  await systemClock.sleep(ms);
+  await nextTurn();
+}
+
+test('a deadline fires once, and never after it was cancelled', async () => {
+  const fired: string[] = [];
+  systemClock.deadline(10, () => fired.push('kept'));
+  systemClock.deadline(10, () => fired.push('cancelled'))();
+  await pastDeadlinesOf(10);
+  assert.deepEqual(fired, ['kept']);
+});
+
+test('data that arrived while the process was blocked counts as in time for a deadline', async (t) => {
+  const { port1, port2 } = new MessageChannel();
+  t.after(() => port1.close());
+  const events: string[] = [];
+  // Timers run next from here, before waiting data is read.
+  await nextTurn();
+  const cancel = systemClock.deadline(10, () => events.push('late'));
+  port2.once('message', () => {
+    events.push('read');
+    cancel();
+  });
+  port1.postMessage('a response');
+  for (const end = performance.now() + 20; performance.now() < end; );
+  await pastDeadlinesOf(10);
+  assert.deepEqual(events, ['read']);
 });

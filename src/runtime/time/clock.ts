@@ -33,10 +33,21 @@ function systemAfter(delayMs: number, run: () => void): Timer {
   return { cancel: () => clearTimeout(handle) };
 }
 
+/** After a pause of the process, timers fire before waiting data is read: an immediate runs after that. */
+function systemDeadline(delayMs: number, onLate: () => void): () => void {
+  let immediate: NodeJS.Immediate | undefined;
+  const timer = setTimeout(() => (immediate = setImmediate(onLate)), delayMs).unref();
+  return () => {
+    clearTimeout(timer);
+    clearImmediate(immediate);
+  };
+}
+
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
   after: systemAfter,
+  deadline: systemDeadline,
   sleep: (delayMs, signal) => sleepOn(systemClock, delayMs, signal),
 };
 
@@ -79,6 +90,11 @@ export class SimulatedClock implements Clock {
         if (at >= 0) this.#queue.splice(at, 1);
       },
     };
+  }
+
+  deadline(delayMs: number, onLate: () => void): () => void {
+    const timer = this.after(delayMs, onLate);
+    return () => timer.cancel();
   }
 
   sleep(delayMs: number, signal?: AbortSignal): Promise<void> {

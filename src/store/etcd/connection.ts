@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { isTransient, storeError } from './errors.ts';
 import { validityAdvice, readSecrets, type Secrets } from './credentials.ts';
@@ -170,7 +170,7 @@ export class EtcdConnection {
   #asked(): void {
     const contact = this.#contact;
     if (!contact || this.#silent || this.#cancelWait) return;
-    this.#cancelWait = deadline(contact.silentMs, () => {
+    this.#cancelWait = systemClock.deadline(contact.silentMs, () => {
       this.#silent = true;
       contact.onSilence(this.#failure);
     });

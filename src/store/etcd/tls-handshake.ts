@@ -2,7 +2,7 @@
 // Guarantees: sends nothing beyond the handshake, and waits no longer than `waitMs`.
 import type { X509Certificate } from 'node:crypto';
 import { connect } from 'node:tls';
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import type { StoreIdentity } from '#store/options.ts';
 
 export type Handshake =
@@ -36,7 +36,7 @@ export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity
       socket.destroy();
       resolve(outcome);
     };
-    const cancelDeadline = deadline(waitMs, () => settle({ answer: 'none', reason: `no answer within ${waitMs / 1000} s` }));
+    const cancelDeadline = systemClock.deadline(waitMs, () => settle({ answer: 'none', reason: `no answer within ${waitMs / 1000} s` }));
     let secured = false;
     socket.once('secureConnect', () => {
       secured = true;

@@ -1,7 +1,7 @@
 // Reads the output of all selected instances at the same time.
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
-import { deadline } from '#runtime/time/deadline.ts';
+import { systemClock } from '#runtime/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, type ErrorCode, exitCodes } from '#model/errors.ts';
 import type { JobRun } from '#model/generated.ts';
@@ -135,7 +135,7 @@ export class LogReader {
       // Asked first: the last lines are complete only after the record is deleted.
       const isGone = !mirror.get(key);
       let hasMore = false;
-      let inTime = deadline(mostSilentMs, source.live);
+      let inTime = systemClock.deadline(mostSilentMs, source.live);
       try {
         for await (const items of agents.read(nodeId, logsPath(service, id, query), signal)) {
           inTime();
@@ -145,7 +145,7 @@ export class LogReader {
             hasMore = true;
             query = { follow: query.follow, after: item.at, ...(query.grep !== undefined && { grep: query.grep }) };
           }
-          inTime = deadline(mostSilentMs, source.live);
+          inTime = systemClock.deadline(mostSilentMs, source.live);
         }
         silentSinceMs = undefined;
       } catch (thrown) {

@@ -1,5 +1,6 @@
 // The whole agent: configuration changes under load, discovery with and without the store, policies, fixed ports, CONNECT, stop.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { Agent, createServer as createHttpServer, request, type Server } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
@@ -9,15 +10,16 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { systemClock } from '#runtime/time/clock.ts';
 import { callService } from '#client/index.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import { serveAdmin } from './admin.ts';
+import { defaultLimits } from './io/limits.ts';
 import { Succession } from './processes/handover.ts';
-import { clusterId, Mesh } from './testing/fixture.ts';
+import { clusterId, Mesh, MeshClock } from './testing/fixture.ts';
 
+let clock: MeshClock;
 let mesh: Mesh;
 let control: number;
 
@@ -29,7 +31,8 @@ interface App {
 }
 
 beforeEach(async () => {
-  mesh = await Mesh.create();
+  clock = new MeshClock();
+  mesh = await Mesh.create('dev', clock);
   control = await freePort();
   await mesh.placeIdentity('apigateway');
   await mesh.place({ name: 'apigateway', control });
@@ -42,7 +45,8 @@ async function startApp(id: string): Promise<App> {
   const app: App = { port: await freePort(), mesh: await freePort(), hits: 0, server: createHttpServer() };
   app.server.on('request', (_req, res) => {
     app.hits++;
-    res.end(id);
+    // As long as the balancer expects of an unused instance. Without any latency, the first one would get all calls.
+    void clock.advance(5).then(() => res.end(id));
   });
   await new Promise<void>((resolve) => app.server.listen(app.port, '127.0.0.1', resolve));
   mesh.onClose(() => {
@@ -107,9 +111,9 @@ it('an unreadable key is reported as a problem while it is unreadable', async ()
   await mesh.start();
   const key = join(mesh.dir, 'apigateway.key');
   await rename(key, `${key}.away`);
-  await waitFor('the problem', () => mesh.agent.problemsOf('apigateway').some((problem) => problem.includes('apigateway.key')));
+  await clock.runUntil('the problem', () => mesh.agent.problemsOf('apigateway').some((problem) => problem.includes('apigateway.key')));
   await rename(`${key}.away`, key);
-  await waitFor('the end of the problem', () => mesh.agent.problemsOf('apigateway').length === 0);
+  await clock.runUntil('the end of the problem', () => mesh.agent.problemsOf('apigateway').length === 0);
 });
 
 it("uses the service's certificate at the store, and follows a store that moves, without closing connections", async () => {
@@ -119,12 +123,14 @@ it("uses the service's certificate at the store, and follows a store that moves,
   mesh.onClose(() => void socket.destroy());
   await new Promise((resolve) => socket.once('connect', resolve));
   const renewed = await mesh.placeIdentity('apigateway');
-  await waitFor('the new certificate', () => opened?.identity().cert === renewed.certPem);
+  await clock.runUntil('the new certificate', () => opened?.identity().cert === renewed.certPem);
   await mesh.place({ name: 'apigateway', control, endpoint: 'https://127.0.0.1:2' });
-  await waitFor('the new endpoints', () => opened?.currentEndpoints().join() === 'https://127.0.0.1:2');
+  await clock.runUntil('the new endpoints', () => opened?.currentEndpoints().join() === 'https://127.0.0.1:2');
   // Longer than a replaced service would keep its connections.
-  await new Promise((resolve) => setTimeout(resolve, 500));
-  assert.deepEqual([mesh.opened.length, socket.closed], [1, false]);
+  await clock.advance(defaultLimits.drainMs);
+  socket.write('GET http://nosuch/ HTTP/1.1\r\nHost: nosuch\r\nConnection: close\r\n\r\n');
+  assert.match((await socket.toArray()).join(''), /^HTTP\/1\.1 404 /);
+  assert.equal(mesh.opened.length, 1);
 });
 
 describe('discovery', () => {
@@ -155,9 +161,12 @@ describe('discovery', () => {
     const [a] = await startCredit(['credit-0']);
     assert.ok(a);
     await mesh.policy('open', '*', 'creditservice', 'disabled', false);
-    await mesh.start({ drainOpenMs: 500 });
-    const place = (draining: boolean): Promise<void> =>
-      mesh.place({ name: 'creditservice', instances: [{ id: 'credit-0', app: a.port, mesh: a.mesh, draining }] });
+    await mesh.start();
+    const { drainOpenMs } = defaultLimits;
+    const place = async (draining: boolean): Promise<void> => {
+      await mesh.place({ name: 'creditservice', instances: [{ id: 'credit-0', app: a.port, mesh: a.mesh, draining }] });
+      await mesh.agent.reload();
+    };
     const caller = { port: a.mesh, host: '127.0.0.1', agent: new Agent({ keepAlive: true, maxSockets: 1 }) };
     mesh.onClose(() => caller.agent.destroy());
     await waitFor('an accepted call', async () => (await post(caller)).status === 200);
@@ -166,33 +175,42 @@ describe('discovery', () => {
     assert.equal((await post(other)).status, 200);
 
     await place(true);
+    const drainedAt = clock.monotonic();
     const seen = () => mesh.agent.connections('creditservice', 'credit-0') as { inbound: number; accepting: boolean };
-    await waitFor('the drain to be known', () => mesh.logLines.filter(({ msg }) => msg === 'configuration in effect').length >= 3);
     assert.deepEqual(seen(), { inbound: 2, accepting: true }, 'no connection was closed while in use');
     const last = await post(caller);
     assert.deepEqual([last.status, last.reused, last.connection], [200, true, 'close'], 'the response closes the connection');
-    for (const until = Date.now() + 1500; Date.now() < until; await new Promise((resolve) => setTimeout(resolve, 50)))
+    for (let round = 1; round <= 3; round++) {
       assert.equal((await post(caller)).status, 200);
-    await waitFor('the instance to stop accepting', () => !seen().accepting);
+      await clock.advance(drainedAt + round * drainOpenMs - clock.monotonic());
+    }
+    await clock.advance(drainOpenMs - 1);
+    assert.equal(seen().accepting, true);
+    await clock.advance(1);
+    assert.equal(seen().accepting, false);
     await waitFor('idle connections to be closed', () => seen().inbound === 0);
     await assert.rejects(post(caller), { code: 'ECONNREFUSED' });
 
     await place(false);
-    await waitFor('the instance to accept again', () => seen().accepting);
+    assert.equal(seen().accepting, true);
     assert.equal((await post(caller)).status, 200);
   });
 
   it('a slow header section fails at its deadline, however steadily it arrives', async () => {
     const [a] = await startCredit(['credit-0']);
-    await mesh.start({ requestHeadMs: 300 });
+    await mesh.start();
+    const { requestHeadMs } = defaultLimits;
     for (const port of [control, a?.mesh ?? 0]) {
-      const socket = connect(port, '127.0.0.1');
-      socket.on('error', () => undefined);
-      const drip = setInterval(() => socket.write('x'), 20);
+      const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+      const answer = socket.toArray();
       socket.write('GET / HTTP/1.1\r\nHost: creditservice\r\nX-Long: ');
-      const answer = (await socket.toArray()).join('');
-      clearInterval(drip);
-      assert.match(answer, /^HTTP\/1\.1 400 [^]*the request did not arrive in time\n$/);
+      await clock.started(requestHeadMs);
+      for (let step = 0; step < 10; step++) {
+        assert.equal(socket.bytesRead, 0);
+        socket.write('x');
+        await clock.advance(requestHeadMs / 10);
+      }
+      assert.match((await answer).join(''), /^HTTP\/1\.1 400 [^]*the request did not arrive in time\n$/);
     }
     assert.equal(a?.hits, 0);
   });
@@ -257,7 +275,7 @@ describe('discovery', () => {
       'no endpoint to be left',
       () => (mesh.agent.endpoints('creditservice') as { endpoints: unknown[] }).endpoints.length === 0,
     );
-    assert.match(await failure('creditservice'), /^mesh_no_endpoint: no instance of creditservice is ready$/);
+    assert.match(await clock.runDuring(failure('creditservice')), /^mesh_no_endpoint: no instance of creditservice is ready$/);
   });
 
   it('a restart without the store uses the saved records', async () => {
@@ -265,11 +283,13 @@ describe('discovery', () => {
     await mesh.policy('all', '*', '*', 'strict', true);
     const first = await mesh.start();
     assert.equal(await get(), 'credit-0');
-    await first.stop();
+    await clock.runDuring(first.stop());
     mesh.agents.length = 0;
     const client = mesh.memory.client('cut off');
     client.setPartition('refused');
     const second = await mesh.start({}, { store: client });
+    // Until then, calls wait for the store.
+    await clock.advance(defaultLimits.discoveryMs);
     assert.equal(await get(), 'credit-0');
     assert.deepEqual(
       second.policies('*').policies.map(({ policy_id }) => policy_id),
@@ -281,8 +301,11 @@ describe('discovery', () => {
     const [a] = await startCredit(['credit-0']);
     const client = mesh.memory.client('cut off');
     client.setPartition('refused');
-    await mesh.start({ discoveryMs: 100 }, { store: client });
-    assert.match(await failure('creditservice'), /^mesh_no_endpoint: the record of apigateway is not loaded from the store yet/);
+    await mesh.start({}, { store: client });
+    assert.match(
+      await clock.runDuring(failure('creditservice'), 1000),
+      /^mesh_no_endpoint: the record of apigateway is not loaded from the store yet/,
+    );
     const plain = connect(a?.mesh ?? 0, '127.0.0.1');
     plain.on('error', () => undefined);
     plain.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
@@ -317,6 +340,7 @@ describe('discovery', () => {
     await waitFor('the log line about the untrusted store', () =>
       mesh.logLines.some(({ msg }) => /not trusted: the store has no meta record/.test(String(msg))),
     );
+    await clock.advance(defaultLimits.discoveryMs);
     assert.equal(await get(), 'credit-0');
     assert.equal(agent.policies('*').policies.length, 1);
   });
@@ -335,7 +359,7 @@ describe('policies for outgoing calls', () => {
     });
     await new Promise<void>((resolve) => sink.listen(port, '127.0.0.1', resolve));
     mesh.onClose(() => void sink.close());
-    await mesh.service('sink');
+    await mesh.service('sink', { traffic: { queue_ms: 0 } });
     await mesh.instance('sink', 'sink-0', port);
     await mesh.policy('sink', '*', 'sink', 'strict', true);
     await mesh.start();
@@ -395,11 +419,9 @@ describe('revocation', () => {
     const inbound = (): number => (mesh.agent.connections('creditservice', 'credit-0') as { inbound: number }).inbound;
     assert.equal(inbound(), 2);
 
-    const startedAt = performance.now();
     await mesh.revoke(revoked.fingerprint, 'spiffe://photoncloud/demo/service/creditservice');
     await closed;
     await waitFor('the pooled connection to be closed', () => inbound() === 0);
-    assert.ok(performance.now() - startedAt < 1000);
     const hits = app?.hits;
     assert.match(await failure('creditservice'), /is not creditservice: the certificate [0-9a-f]{64} of .* is revoked$/);
     assert.equal(app?.hits, hits);
@@ -407,7 +429,7 @@ describe('revocation', () => {
     assert.deepEqual(mesh.agent.takeRefusals(), [told]);
 
     await mesh.placeIdentity('creditservice');
-    await waitFor(
+    await clock.runUntil(
       'the service to be called with the new certificate',
       async () => (await failure('creditservice')) === 'answered credit-0',
     );
@@ -436,12 +458,12 @@ describe('revocation', () => {
     await mesh.revoke(caller.fingerprint, 'spiffe://photoncloud/demo/service/apigateway');
     const first = await mesh.start();
     await waitFor('the agent to be ready', () => first.unready() === undefined);
-    await first.stop();
+    await clock.runDuring(first.stop());
     mesh.agents.length = 0;
     const client = mesh.memory.client('cut off');
     client.setPartition('refused');
     const second = await mesh.start({}, { store: client });
-    await waitFor('the age to be reported', () =>
+    await clock.runUntil('the age to be reported', () =>
       /^the store is unreachable; policies and revocations are [12] s old$/.test(second.unready() ?? ''),
     );
     const socket = connectTls({
@@ -467,7 +489,7 @@ describe('tries', () => {
     const answers = app.server.listeners('request') as ((...args: unknown[]) => void)[];
     app.server.removeAllListeners('request').once('request', (req) => {
       for (const answer of answers) app.server.on('request', answer);
-      setTimeout(() => req.socket.destroy(), 50);
+      void clock.advance(5000).then(() => req.socket.destroy());
     });
     assert.equal(await get(), 'credit-0');
   });
@@ -490,7 +512,7 @@ describe('tries', () => {
     await mesh.service('creditservice', { traffic: { queue_ms: 50 } });
     await mesh.instance('creditservice', 'credit-0', await freePort(), { state: 'starting' });
     await mesh.start();
-    assert.match(await failure('creditservice'), /^mesh_no_endpoint/);
+    assert.match(await clock.runDuring(failure('creditservice')), /^mesh_no_endpoint/);
   });
 
   it('of many unreachable endpoints, only a few are tried', async () => {
@@ -511,7 +533,6 @@ describe('other ways to call', () => {
     await waitFor('the deleted record to be noticed', () => mesh.agent.endpoints('creditservice').exists);
     for (let count = 0; count < 20; count++) {
       assert.equal(await get(), 'credit-0');
-      await new Promise((resolve) => setTimeout(resolve, 5));
     }
     assert.deepEqual(mesh.refusals(), []);
   });
@@ -642,7 +663,7 @@ describe('configuration', () => {
     assert.match(now?.problems.join() ?? '', /apigateway\.toml:1/);
     await ask();
     await mesh.place({ name: 'apigateway', control, allow: ['192.0.2.0/24'] });
-    await waitFor(
+    await clock.runUntil(
       'the repaired file, found by watching',
       () =>
         (agent.services() as { service: string; config_digest: string; problems: string[] }[]).find(
@@ -684,7 +705,7 @@ describe('configuration', () => {
     const served = agent.services().find(({ service }) => service === 'apigateway');
     assert.deepEqual([served?.taken, served?.instances], [[`127.0.0.1:${control}`], []], 'its instances are not ready without the port');
     await new Promise((resolve) => squatter.close(resolve));
-    await waitFor('the port to be opened', () => agent.problemsOf('apigateway').length === 0);
+    await clock.runUntil('the port to be opened', () => agent.problemsOf('apigateway').length === 0);
     assert.equal(await get(), 'credit-0');
   });
 
@@ -696,14 +717,29 @@ describe('configuration', () => {
       res.write('first ');
       finish = () => res.end('last');
     });
-    const agent = await mesh.start({ drainMs: 3000 });
+    const drainMs = 3000;
+    const agent = await mesh.start({ drainMs });
     const answer = await callService('creditservice', '/', { mesh: url() });
     await waitFor('the request to reach the app', () => finish !== undefined);
     const stopped = agent.stop();
     await waitFor('new calls to be refused', () => failure('creditservice').then((text) => text.includes('ECONNREFUSED')));
+    await clock.advance(drainMs - 1);
     finish?.();
     assert.equal(await answer.text(), 'first last');
-    await stopped;
+    await clock.runDuring(stopped);
+    mesh.agents.length = 0;
+  });
+
+  it('on stop, a response that is still open after drainMs is cut', async () => {
+    const [app] = await startCredit(['credit-0']);
+    app?.server.removeAllListeners('request').on('request', (_req, res) => void res.write('first '));
+    const drainMs = 2500;
+    const agent = await mesh.start({ drainMs });
+    const socket = connect(control, '127.0.0.1');
+    socket.write('GET http://creditservice/ HTTP/1.1\r\nHost: creditservice\r\n\r\n');
+    await once(socket, 'data');
+    const cut = assert.rejects(once(socket, 'close'), { code: 'ECONNRESET' });
+    await Promise.all([agent.stop(), clock.expire(drainMs), cut]);
     mesh.agents.length = 0;
   });
 
@@ -711,7 +747,7 @@ describe('configuration', () => {
     await startCredit(['credit-0']);
     const agent = await mesh.start();
     const path = join(mesh.dir, 'admin.sock');
-    const admin = await serveAdmin(path, new Succession(agent, systemClock));
+    const admin = await serveAdmin(path, new Succession(agent, clock));
     mesh.onClose(() => admin.close());
     const ask = (method: string, target: string): Promise<{ status: number; body: unknown }> =>
       new Promise((resolve, reject) => {
@@ -736,6 +772,6 @@ describe('configuration', () => {
     assert.equal((await ask('GET', '/connections?service=creditservice&instance=nosuch')).status, 404);
     assert.equal((await ask('POST', '/reload')).status, 200);
     assert.equal((await ask('GET', '/nosuch')).status, 404);
-    await assert.rejects(serveAdmin(path, new Succession(agent, systemClock)), /another process serves/);
+    await assert.rejects(serveAdmin(path, new Succession(agent, clock)), /another process serves/);
   });
 });

@@ -123,12 +123,7 @@ function sessionOver(open: Open): ClientHttp2Session {
 }
 
 async function answerOf(stream: ClientHttp2Stream): Promise<string> {
-  const giveUp = setTimeout(() => stream.destroy(new Error('no answer')), 30_000);
-  try {
-    return Buffer.concat((await stream.toArray()) as Buffer[]).toString();
-  } finally {
-    clearTimeout(giveUp);
-  }
+  return Buffer.concat((await stream.toArray()) as Buffer[]).toString();
 }
 
 type Fate = 'ended' | 'served';
@@ -164,7 +159,7 @@ async function unharmed(run: () => Promise<void>, calls = 5): Promise<void> {
   try {
     await run();
     const { answered } = neighbours;
-    await waitFor('further calls of the neighbours to succeed', () => neighbours.answered >= answered + calls, 60_000);
+    await waitFor('further calls of the neighbours to succeed', () => neighbours.answered >= answered + calls);
   } finally {
     clearInterval(watch);
   }
@@ -238,7 +233,7 @@ const legitimate: Record<string, (open: Open) => Promise<void>> = {
       const streams = Array.from({ length: 200 }, (_, at) => 2 * (200 * round + at) + 1);
       peer.send(...streams.flatMap((stream) => [headers(stream, block), windowUpdate(stream, 1_000_000)]));
       await peer.whole(streams.at(-1) ?? 0);
-      const answers = await Promise.all(streams.map((stream) => peer.whole(stream, 30_000)));
+      const answers = await Promise.all(streams.map((stream) => peer.whole(stream)));
       assert.ok(answers.every(({ ended }) => ended));
     }
     peer.close();
@@ -252,7 +247,7 @@ const legitimate: Record<string, (open: Open) => Promise<void>> = {
     for (let stream = 1; stream < 10; stream += 2) {
       peer.send(headers(stream, requestFor('/large')));
       while (!peer.messages.get(stream)?.ended) {
-        const more = await peer.hears('more', () => length() - read || peer.messages.get(stream)?.ended, 30_000);
+        const more = await peer.hears('more', () => length() - read || peer.messages.get(stream)?.ended);
         if (more === true) break;
         read += more;
         const updates = Array.from({ length: Math.ceil(more / 4096) }, (_, at) => Math.min(4096, more - at * 4096));
@@ -267,11 +262,11 @@ const legitimate: Record<string, (open: Open) => Promise<void>> = {
     peer.send(magic, settings(), headers(1, requestFor('/echo'), endHeaders));
     const ten = [...Array<Buffer>(10).fill(data(1, 'small')), ping()];
     for (let count = 0; count < 2000; count++) {
-      await peer.hears('room', () => peer.credit.left(1) >= 50, 30_000);
+      await peer.hears('room', () => peer.credit.left(1) >= 50);
       peer.send(...ten);
     }
     peer.send(data(1, '', endStream));
-    const { body, ended } = await peer.whole(1, 30_000);
+    const { body, ended } = await peer.whole(1);
     assert.deepEqual([Buffer.concat(body).length, ended, peer.faults], [100_000, true, []]);
     peer.close();
   },

@@ -76,7 +76,7 @@ function through(client: Language, authority: string, calls: Call[], rest: { sec
 /** The first call waits for the store, which may take long on a busy machine. */
 async function answered(service: string): Promise<void> {
   const calls = smallCalls.slice(0, 1);
-  await waitFor(`a response from ${service}`, async () => faults(calls, await through('go', service, calls), false).length === 0, 60_000);
+  await waitFor(`a response from ${service}`, async () => faults(calls, await through('go', service, calls), false).length === 0);
 }
 
 function directly(client: Language, server: Language, calls: Call[]): Promise<Seen> {

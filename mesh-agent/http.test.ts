@@ -8,10 +8,11 @@ import { after, before, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { Mesh } from './testing/fixture.ts';
+import { Mesh, MeshClock } from './testing/fixture.ts';
 
 type Handler = (req: IncomingMessage, res: ServerResponse) => void;
 
+const clock = new MeshClock();
 let mesh: Mesh;
 let app: Server;
 let appPort: number;
@@ -21,9 +22,10 @@ let handler: Handler = (_req, res) => void res.end('ok');
 const appRequests: { url: string | undefined; rawHeaders: string[] }[] = [];
 
 before(async () => {
-  mesh = await Mesh.create();
+  mesh = await Mesh.create('dev', clock);
   [appPort, control, meshPort] = [await freePort(), await freePort(), await freePort()];
   app = createServer((req, res) => {
+    if (req.url === '/barrier') return void res.end();
     appRequests.push({ url: req.url, rawHeaders: req.rawHeaders });
     handler(req, res);
   });
@@ -83,6 +85,11 @@ function call(options: {
     req.on('error', reject);
     req.end(body);
   });
+}
+
+/** A whole call through both mesh agents: after it, they have read what was sent to them before. */
+async function barrier(): Promise<void> {
+  assert.equal((await call({ path: 'http://creditservice/barrier' })).res.statusCode, 200);
 }
 
 describe('names', () => {
@@ -168,7 +175,11 @@ describe('fields', () => {
   });
 
   it("each request of a kept connection carries the peer's identity, also pipelined ones, in their order", async () => {
-    handler = (req, res) => void setTimeout(() => res.end(`${req.url} ${peerOf(req)};`), req.url === '/1' ? 50 : 0);
+    handler = (req, res) => {
+      const answer = (): void => void res.end(`${req.url} ${peerOf(req)};`);
+      if (req.url === '/1') void barrier().then(answer);
+      else answer();
+    };
     const requests = ['/1', '/2', '/3'].map(
       (path, at) =>
         `GET http://creditservice${path} HTTP/1.1\r\nHost: creditservice\r\nX-PhotonCloud-Peer: evil\r\n${at === 2 ? 'Connection: close\r\n' : ''}\r\n`,
@@ -296,12 +307,10 @@ describe('1xx, upgrades and streams', () => {
         resolve,
       ).end();
     });
-    let before = -1;
     await waitFor('the app to be blocked', async () => {
-      const still = sent === before;
-      before = sent;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-      return still && sent === before;
+      const before = sent;
+      await barrier();
+      return sent === before;
     });
     // What the kernel's buffers of three connections can hold, and no more.
     assert.ok(sent < 100 * 1024 * 1024, `the app could send ${sent} bytes`);
@@ -353,7 +362,9 @@ describe('1xx, upgrades and streams', () => {
     await once(socket, 'open');
     for (const name of ['apigateway', 'creditservice']) {
       const { fingerprint } = await mesh.placeIdentity(name);
-      await waitFor(`the new certificate of ${name}`, () => mesh.agent.services().some((one) => one.fingerprint_sha256 === fingerprint));
+      await clock.runUntil(`the new certificate of ${name}`, () =>
+        mesh.agent.services().some((one) => one.fingerprint_sha256 === fingerprint),
+      );
       socket.send(name);
       assert.equal(String(((await once(socket, 'message')) as [Buffer])[0]), name);
     }
@@ -375,33 +386,7 @@ describe('1xx, upgrades and streams', () => {
   });
 });
 
-describe('truncated responses stay truncated', () => {
-  const framings: [string, (res: ServerResponse) => void][] = [
-    ['chunked', (res) => res.writeHead(200)],
-    ['sized', (res) => res.writeHead(200, { 'content-length': '1000000' })],
-    [
-      'close-delimited',
-      (res) => {
-        res.removeHeader('transfer-encoding');
-        res.shouldKeepAlive = false;
-        res.writeHead(200);
-      },
-    ],
-  ];
-  for (const [what, begin] of framings) {
-    it(what, async () => {
-      handler = (req, res) => {
-        begin(res);
-        res.write('some of it', () => setTimeout(() => req.socket.resetAndDestroy(), 20));
-      };
-      const outcome = await call({}).then(
-        ({ body, res }) => (res.complete ? `clean end after ${body}` : 'cut'),
-        (error: NodeJS.ErrnoException) => error.code ?? error.message,
-      );
-      assert.match(outcome, /ECONNRESET|aborted|cut/, outcome);
-    });
-  }
-
+describe('ends of connections', () => {
   it('a body that ends with the connection arrives complete', async () => {
     handler = (_req, res) => {
       res.removeHeader('transfer-encoding');
@@ -433,11 +418,11 @@ describe('truncated responses stay truncated', () => {
 describe('broken apps', () => {
   it('unrequested data of an app reaches no caller, not even a waiting one', async () => {
     const answered = (body: string): string => `HTTP/1.1 200 OK\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
-    handler = (req) => {
-      const { socket } = req;
-      if (req.url !== '/1') return void setTimeout(() => socket.end(answered('other')), 50);
+    let first: Socket | undefined;
+    handler = ({ socket }) => {
+      if (first) return void first.write(answered('stray'), () => void barrier().then(() => socket.end(answered('other'))));
+      first = socket;
       socket.write(answered('first') + answered('stray'));
-      setTimeout(() => socket.write(answered('stray')), 10);
     };
     const { certPem: cert, keyPem: key } = mesh.issue('anyone');
     const socket = connectTls({ port: meshPort, host: '127.0.0.1', rejectUnauthorized: false, cert, key });
@@ -447,7 +432,10 @@ describe('broken apps', () => {
   });
 
   it('a client that half-closes gets the response of a slow app', async () => {
-    handler = (_req, res) => void setTimeout(() => res.end('slow'), 100);
+    handler = (_req, res) =>
+      void barrier()
+        .then(() => clock.advance(10_000))
+        .then(() => res.end('slow'));
     const socket = connect({ port: control, host: '127.0.0.1', allowHalfOpen: true });
     socket.end(`${credit}\r\n`);
     assert.match((await socket.toArray()).join(''), /slow$/);
@@ -470,7 +458,7 @@ describe('broken apps', () => {
     await mesh.place({ name: 'downservice', instances: [{ id: 'down-0', app: dead, mesh: port }] });
     await mesh.instance('downservice', 'down-0', port);
     await mesh.agent.reload();
-    const { res, body } = await call({ path: 'http://downservice/' });
+    const { res, body } = await clock.runDuring(call({ path: 'http://downservice/' }));
     assert.deepEqual([res.statusCode, res.headers['x-photoncloud-error']], [502, 'app_unreachable'], body);
   });
 });

@@ -7,8 +7,9 @@ import type { Server } from 'node:net';
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs } from '#e2e/harness/scratch.ts';
 import { apps } from './testing/apps.ts';
 import { clients } from './testing/clients.ts';
 import { Mesh } from './testing/fixture.ts';
@@ -110,9 +111,9 @@ test('a large body for a slow reader over HTTP/2: the same', async () => {
 });
 
 test('twenty gRPC messages of a megabyte for slow readers, twice: complete, with limited memory', async () => {
-  const ask = { port: wire.port, service: 'grpc', framing: '', deadlineMs: 60_000 };
+  const ask = { port: wire.port, service: 'grpc', framing: '', deadlineMs: patienceMs };
   for (let round = 0; round < 2; round++) {
-    wire.answers = { kind: 'drip', bytesPerS: slowBytesPerS };
+    wire.answers = { kind: 'drip', bytesPerS: slowBytesPerS, pause: sleep };
     const faster = setTimeout(() => {
       wire.answers = { kind: 'pass' };
     }, slowMs);

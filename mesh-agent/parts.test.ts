@@ -158,7 +158,7 @@ describe('detection', () => {
     const [ended, destroyed] = [new PassThrough(), new PassThrough()];
     await once(ended.resume().end(), 'end');
     await once(destroyed.destroy(), 'close');
-    // The clock stands still, so the time limit cannot end the wait.
+    // The clock never advances, so the time limit cannot end the wait.
     for (const stream of [ended, destroyed]) assert.equal(await detect(new SimulatedClock(), stream, 300_000), 'closed');
   });
 });

@@ -135,14 +135,10 @@ describe('through the control port', { concurrency: true }, () => {
   });
 
   it('wrk: no request fails', async () => {
-    const text = await waitFor(
-      'an answer',
-      async () => {
-        const said = await run('wrk', ['-t', '1', '-c', '32', '-d', '1s', '--timeout', '30s', '-H', 'Host: web', `${proxy()}/a`]);
-        return /[1-9]\d* requests in/.test(said) && said;
-      },
-      30_000,
-    );
+    const text = await waitFor('an answer', async () => {
+      const said = await run('wrk', ['-t', '1', '-c', '32', '-d', '1s', '--timeout', '30s', '-H', 'Host: web', `${proxy()}/a`]);
+      return /[1-9]\d* requests in/.test(said) && said;
+    });
     assert.doesNotMatch(text, /Non-2xx|Socket errors/);
   });
 

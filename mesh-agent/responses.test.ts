@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs } from '#e2e/harness/scratch.ts';
 import type { Service } from '#model/generated.ts';
 import { answer, apps, type Protocol, request, seen } from './testing/apps.ts';
 import { clients } from './testing/clients.ts';
-import { Mesh } from './testing/fixture.ts';
+import { Mesh, MeshClock } from './testing/fixture.ts';
 import { type Treatment, Wire } from './testing/wire.ts';
 
+const clock = new MeshClock();
 /** Until the response begins. */
 const timeoutMs = 4000;
 
@@ -21,16 +22,20 @@ interface Event {
 
 const afterBytes = answer.length / 4;
 /** In total longer than a response may be late and than a connection lingers: a slow response is still complete. */
-const drip = (whole: Buffer): Treatment => ({ kind: 'drip', bytesPerS: (whole.length / (timeoutMs * 1.2)) * 1000 });
+const drip = (whole: Buffer): Treatment => ({
+  kind: 'drip',
+  bytesPerS: (whole.length / (timeoutMs * 1.2)) * 1000,
+  pause: (ms) => clock.advance(ms),
+});
 
 const events = {
   'clean end': () => ({}),
   'FIN early': () => ({ far: { answers: { kind: 'end', afterBytes } } }),
   RST: () => ({ far: { answers: { kind: 'reset', afterBytes } } }),
-  timeout: () => ({ far: { answers: { kind: 'hold', afterBytes: 0 } } }),
+  timeout: (onHeld) => ({ far: { answers: { kind: 'hold', afterBytes: 0, onHeld } } }),
   'slow reader': () => ({ near: { answers: drip(answer) } }),
   'slow writer': () => ({ near: { requests: drip(request) } }),
-} satisfies Record<string, () => Event>;
+} satisfies Record<string, (onHeld: () => void) => Event>;
 
 interface Row {
   client: keyof typeof clients;
@@ -75,7 +80,7 @@ const wires = new Map<string, { near: Wire; far: Wire }>();
 const serviceOf = (row: number): string => `row-${row}`;
 
 before(async () => {
-  mesh = await Mesh.create();
+  mesh = await Mesh.create('dev', clock);
   const control = await freePort();
   const upstreams: { service: string; port: number }[] = [];
   await mesh.policy('all', '*', '*', 'strict', true);
@@ -99,7 +104,8 @@ before(async () => {
   }
   await mesh.placeIdentity('apigateway');
   await mesh.place({ name: 'apigateway', control, upstreams });
-  await mesh.start({ idleMs: timeoutMs * 2.5 });
+  // A slow writer advances the clock while connections open.
+  await mesh.start({ idleMs: timeoutMs * 2.5, connectMs: 2 * timeoutMs, appConnectMs: 2 * timeoutMs });
 });
 
 after(() => mesh.close());
@@ -107,7 +113,7 @@ after(() => mesh.close());
 const pass: Treatment = { kind: 'pass' };
 
 /** One call over the wires of a row, with its faults. */
-async function ask(name: string, { near = {}, far = {} }: Event, deadlineMs = 30_000): Promise<string> {
+async function ask(name: string, { near = {}, far = {} }: Event, deadlineMs = patienceMs): Promise<string> {
   const row = rows[name] ?? assert.fail();
   const wire = wires.get(name) ?? assert.fail();
   Object.assign(wire.near, { requests: pass, answers: pass, ...near });
@@ -116,12 +122,23 @@ async function ask(name: string, { near = {}, far = {} }: Event, deadlineMs = 30
   return clients[row.client]({ port: wire.near.port, service, framing: row.framing ?? '', deadlineMs });
 }
 
-describe("the client's view", { concurrency: Object.keys(rows).length }, () => {
+/** The same, and lets time pass once the wire holds the response back. */
+async function askSilentApp(name: string): Promise<string> {
+  const held = Promise.withResolvers<void>();
+  // gRPC clients set their own deadline, in real time. The mesh must not end the call before it.
+  const asked = ask(name, events.timeout(held.resolve), 300);
+  await Promise.race([held.promise, asked]);
+  if (rows[name]?.app !== 'grpc') return clock.runDuring(asked, timeoutMs / 2);
+  await clock.advance(2 * timeoutMs);
+  return asked;
+}
+
+describe("the client's view", () => {
   for (const [name, row] of Object.entries(rows)) {
-    describe(name, { concurrency: 1 }, () => {
-      for (const [column, [what, event]] of Object.entries(events).entries()) {
+    describe(name, () => {
+      for (const [column, what] of (Object.keys(events) as (keyof typeof events)[]).entries()) {
         it(what, async () => {
-          assert.equal(await ask(name, event(), what === 'timeout' ? timeoutMs : undefined), row.seen[column]);
+          assert.equal(await (what === 'timeout' ? askSilentApp(name) : ask(name, events[what]())), row.seen[column]);
           // Kept connections have missing bytes now.
           wires.get(name)?.far.cut();
         });
@@ -142,7 +159,7 @@ describe('a truncated request is not complete for the app', () => {
     for (const how of ['FIN', 'RST']) {
       // For raw TCP, a FIN is a normal end.
       if (name === 'raw TCP' && how === 'FIN') continue;
-      it(`${name}: ${how}`, { timeout: 10_000 }, async () => {
+      it(`${name}: ${how}`, async () => {
         const app = rows[name]?.app ?? assert.fail();
         const [begun, cutOff] = [once(seen, `${app} begun`), once(seen, `${app} cut`)];
         const asked = ask(name, { near: { requests: { kind: 'hold', afterBytes: request.length / 2 } } });

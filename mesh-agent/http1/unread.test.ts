@@ -109,3 +109,27 @@ test('above the limit of a client, a forwarded connection ends, and those of oth
     [100_000, 50_000, 150_000],
   );
 });
+
+test('a response may trickle for longer than idleMs, and is cut after idleMs without a byte', async () => {
+  const { near, far } = await ask(new Backlog(1_000_000, clock), 'GET / HTTP/1.1\r\nHost: a\r\n\r\n');
+  for (const one of [near, far]) one.readAll();
+  for (const part of ['HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n', 'a', 'b']) {
+    far.push(part);
+    await clock.advance(defaultLimits.idleMs - 1);
+  }
+  assert.deepEqual([near.destroyed, far.destroyed], [false, false]);
+  await clock.advance(1);
+  assert.deepEqual([near.destroyed, far.destroyed], [true, true]);
+});
+
+test('a request may trickle for longer than idleMs, and is cut after idleMs without a byte', async () => {
+  const { near, far } = await ask(new Backlog(1_000_000, clock), 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n');
+  far.readAll();
+  for (const part of 'abc') {
+    near.push(part);
+    await clock.advance(defaultLimits.idleMs - 1);
+  }
+  assert.equal(far.destroyed, false);
+  await clock.advance(1);
+  assert.equal(far.destroyed, true);
+});

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { freePort } from '#e2e/harness/scratch.ts';
 import { errors, flags, frame, frameTypes, goawayFrame, largestWindow, numberFrame, settingsFrame } from '#http2/frames.ts';
-import { Mesh } from '#mesh-agent/testing/fixture.ts';
+import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { Goaway } from './goaway.ts';
 
 const added = goawayFrame(largestWindow, errors.none, '');
@@ -52,7 +52,8 @@ test('nothing is added if the server closes the connection itself, or does not s
 });
 
 test('a busy gRPC connection ends after the handover, without a failed request', async (t) => {
-  const mesh = await Mesh.create();
+  const clock = new MeshClock();
+  const mesh = await Mesh.create('dev', clock);
   t.after(() => mesh.close());
   const app = createServer((request, response) => void request.pipe(response));
   await once(app.listen(0, '127.0.0.1'), 'listening');
@@ -75,6 +76,7 @@ test('a busy gRPC connection ends after the handover, without a failed request',
     const request = begin();
     request.end(String(count));
     assert.equal(Buffer.concat((await request.toArray()) as Buffer[]).toString(), String(count));
+    await clock.advance(100);
   }
   assert.equal((await goaway)[0], errors.none);
   long.end(', ended');

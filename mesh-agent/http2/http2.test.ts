@@ -16,13 +16,15 @@ import { connect as connectTcp, createServer as createTcpServer, type Socket } f
 import { after, afterEach, before, describe, it } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { Service } from '#model/generated.ts';
-import { Mesh } from '#mesh-agent/testing/fixture.ts';
+import { defaultLimits } from '#mesh-agent/io/limits.ts';
+import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { headers, preface } from '#mesh-agent/testing/frames.ts';
 import { fields } from '#mesh-agent/testing/hpack.ts';
 import { Peer, valueOf } from '#mesh-agent/testing/peer.ts';
 
 type Handler = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
+const clock = new MeshClock();
 let mesh: Mesh;
 let control: number;
 let appPort: number;
@@ -33,9 +35,11 @@ const cutApp = (): void => {
 };
 let handler: Handler = (stream) => stream.respond({ ':status': 200 }, { endStream: true });
 let client: ClientHttp2Session | undefined;
+/** Runs when a part of a body has reached the client. */
+let onBody: (() => void) | undefined;
 
 before(async () => {
-  mesh = await Mesh.create();
+  mesh = await Mesh.create('dev', clock);
   [appPort, control] = [await freePort(), await freePort()];
   app = createServer({ maxSendHeaderBlockLength: 1_000_000, maxSessionMemory: 1000 });
   app.on('connection', (socket: Socket) => {
@@ -45,7 +49,8 @@ before(async () => {
   app.on('sessionError', () => undefined);
   app.on('stream', (stream, headers) => {
     stream.on('error', () => undefined);
-    handler(stream, headers);
+    if (headers[':path'] === '/barrier') stream.respond({ ':status': 200 }, { endStream: true });
+    else handler(stream, headers);
   });
   await new Promise<void>((resolve) => app.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => {
@@ -75,6 +80,7 @@ after(() => mesh.close());
 afterEach(() => {
   client?.destroy();
   client = undefined;
+  onBody = undefined;
 });
 
 interface Answer {
@@ -105,9 +111,24 @@ function call(
     stream.on('trailers', (headers) => Object.assign(answer.trailers, headers));
     stream.on('data', (bytes: Buffer) => {
       answer.body += bytes.toString('latin1');
+      onBody?.();
     });
     stream.on('error', () => undefined);
     stream.on('close', () => resolve({ ...answer, code: stream.rstCode ?? 0 }));
+  });
+}
+
+/** A whole call through both mesh agents: after it, they have read what was sent to them before. */
+async function barrier(): Promise<void> {
+  assert.equal((await call('web', { ':path': '/barrier' })).headers[':status'], 200);
+}
+
+/** Waits until a count of bytes stays the same during a whole call. */
+async function stalled(what: string, bytes: () => number): Promise<void> {
+  await waitFor(what, async () => {
+    const before = bytes();
+    await barrier();
+    return bytes() === before;
   });
 }
 
@@ -219,8 +240,9 @@ describe('HTTP/2 through the mesh', () => {
     it(`${service}: a truncated response never looks complete; gRPC reports unavailable`, async () => {
       handler = (stream) => {
         stream.respond({ ':status': 200 });
-        stream.write('some of it', () => setTimeout(cutApp, 20));
+        stream.write('some of it');
       };
+      onBody = cutApp;
       const plain = await call(service);
       assert.notEqual(plain.code, 0);
       // gRPC-Web has its own trailers in the body.
@@ -234,12 +256,12 @@ describe('HTTP/2 through the mesh', () => {
   it('a truncated gRPC response ends its upload too', async () => {
     handler = (stream) => {
       stream.respond({ ':status': 200 });
-      stream.write('some of it', () => setTimeout(cutApp, 20));
+      stream.write('some of it');
     };
     client = connect(`http://127.0.0.1:${control}`);
     const upload = client.request({ ':method': 'POST', ':authority': 'askinggrpc', ...grpc });
     const trailers = once(upload, 'trailers') as Promise<[IncomingHttpHeaders]>;
-    upload.resume();
+    upload.on('data', cutApp);
     assert.equal((await trailers)[0]['grpc-status'], '14');
     await waitFor('the upload to end', () => upload.closed);
   });
@@ -257,7 +279,7 @@ describe('HTTP/2 through the mesh', () => {
   });
 
   it('waits for an app that is too busy to answer HTTP/2 within the connection timeout', async () => {
-    const busy = createTcpServer((socket) => void setTimeout(() => app.emit('connection', socket), 3500));
+    const busy = createTcpServer();
     const [port, bind] = [await freePort(), await freePort()];
     await once(busy.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void busy.close());
@@ -266,7 +288,12 @@ describe('HTTP/2 through the mesh', () => {
       stream.respond({ ':status': 200 });
       stream.end('at last');
     };
-    assert.equal((await call('busy')).body, 'at last');
+    const answer = call('busy');
+    const [socket] = (await once(busy, 'connection')) as [Socket];
+    await once(socket, 'readable');
+    await clock.advance(defaultLimits.connectMs + 500);
+    app.emit('connection', socket);
+    assert.equal((await answer).body, 'at last');
   });
 
   it('an instance that is unreachable within try_timeout_ms fails no call', async () => {
@@ -274,14 +301,18 @@ describe('HTTP/2 through the mesh', () => {
     const [port, bind] = [await freePort(), await freePort()];
     await once(silent.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void silent.close());
+    await mesh.service('pair', { traffic: { try_timeout_ms: 300 } });
     await mesh.instance('pair', 'pair-1', port);
-    await serve('pair', appPort, bind, { try_timeout_ms: 300 });
     handler = (stream) => {
       stream.respond({ ':status': 200 });
       stream.end('ok');
     };
-    const answers = await Promise.all(Array.from({ length: 12 }, () => call('pair', { ':method': 'GET' })));
-    assert.deepEqual([...new Set(answers.map(({ body }) => body))], ['ok']);
+    const answer = call('pair');
+    await once(silent, 'connection');
+    await serve('pair', appPort, bind, { try_timeout_ms: 300 });
+    await waitFor('the second instance', () => mesh.agent.endpoints('pair').endpoints.length === 2);
+    await clock.advance(300);
+    assert.equal((await answer).body, 'ok');
   });
 
   it("cancelled calls of one caller do not use up the app's limit for the next", async () => {
@@ -317,17 +348,22 @@ describe('HTTP/2 through the mesh', () => {
   it('waits for an upload that pauses, although the app was slow before', async () => {
     const timeoutMs = 500;
     await serve('pausing', appPort, await freePort(), { timeout_ms: timeoutMs });
-    handler = (stream) => {
-      setTimeout(() => stream.resume(), 200);
-      stream.on('end', () => {
-        stream.respond({ ':status': 200 });
-        stream.end('all of it');
-      });
-    };
+    const arrived = Promise.withResolvers<ServerHttp2Stream>();
+    handler = arrived.resolve;
     client = connect(`http://127.0.0.1:${control}`);
     const stream = client.request({ ':method': 'POST', ':authority': 'pausing' });
     stream.write(Buffer.alloc(600_000));
-    await new Promise((resolve) => setTimeout(resolve, 3 * timeoutMs));
+    const atApp = await arrived.promise;
+    await barrier();
+    await clock.advance(timeoutMs - 1);
+    let got = 0;
+    atApp.on('data', (bytes: Buffer) => (got += bytes.length));
+    await waitFor('the first part to be read', () => got === 600_000);
+    await clock.advance(3 * timeoutMs);
+    atApp.on('end', () => {
+      atApp.respond({ ':status': 200 });
+      atApp.end('all of it');
+    });
     stream.end('x');
     assert.equal(Buffer.concat((await stream.toArray()) as Buffer[]).toString(), 'all of it');
   });
@@ -335,12 +371,18 @@ describe('HTTP/2 through the mesh', () => {
   it('an upload that the app reads slowly may last longer than timeout_ms', async () => {
     const timeoutMs = 800;
     await serve('steady', appPort, await freePort(), { timeout_ms: timeoutMs });
-    const begunAt = performance.now();
+    const begunAt = clock.monotonic();
     handler = (stream) => {
-      // One megabyte per second.
+      let got = 0;
       stream.on('data', (bytes: Buffer) => {
+        got += bytes.length;
+        // More than a window, so that the caller's mesh agent sees progress.
+        if (got < 400_000) return;
+        got = 0;
         stream.pause();
-        setTimeout(() => stream.resume(), bytes.length / 1000);
+        void barrier()
+          .then(() => clock.advance(0.4 * timeoutMs))
+          .then(() => stream.resume());
       });
       stream.on('end', () => {
         stream.respond({ ':status': 200 });
@@ -349,15 +391,18 @@ describe('HTTP/2 through the mesh', () => {
     };
     const answer = await call('steady', {}, [Buffer.alloc(1_800_000)]);
     assert.deepEqual([answer.headers[':status'], answer.body], [200, 'all of it']);
-    assert.ok(performance.now() - begunAt > timeoutMs);
+    assert.ok(clock.monotonic() - begunAt > timeoutMs);
   });
 
   it('150 errors with details of 90 KB reach a caller that reads late', async () => {
-    handler = (stream) =>
+    let answered = 0;
+    handler = (stream) => {
+      answered++;
       stream.respond(
         { ':status': 200, ...grpc, te: undefined, 'grpc-status': '3', 'x-a': 'a'.repeat(45_000), 'x-b': 'b'.repeat(45_000) },
         { endStream: true },
       );
+    };
     const socket = connectTcp({ port: control, host: '127.0.0.1' });
     const peer = new Peer(socket, 'client');
     peer.send(preface);
@@ -372,7 +417,9 @@ describe('HTTP/2 through the mesh', () => {
       ['content-type', 'application/grpc'],
     );
     peer.send(...asked.map((stream) => headers(stream, block)));
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await waitFor('the app to answer', () => answered === asked.length);
+    await stalled('the errors to wait for the caller', () => mesh.agent.clients.of('apigateway').backlog.bytes);
+    await clock.advance(500);
     socket.resume();
     const answers = await Promise.all(asked.map((stream) => peer.whole(stream)));
     assert.deepEqual([...new Set(answers.map(({ fields: head }) => valueOf(head, 'grpc-status')))], ['3']);
@@ -407,20 +454,26 @@ describe('HTTP/2 through the mesh', () => {
 
   it('GOAWAY after 97 requests: open ones finish, new ones use a new session', async () => {
     const served = new Map<Http2Session | undefined, number>();
+    const open: ServerHttp2Stream[] = [];
+    let arrived = Promise.withResolvers<void>();
     handler = (stream) => {
       const { session } = stream;
       const count = (served.get(session) ?? 0) + 1;
       served.set(session, count);
       stream.respond({ ':status': 200 });
-      setTimeout(() => stream.end('done'), 20);
+      if (open.push(stream) > 20) open.shift()?.end('done');
       if (count === 97) session?.close();
+      arrived.resolve();
     };
-    const answers = await Promise.all(
-      Array.from({ length: 400 }, async (_, at) => {
-        await new Promise((resolve) => setTimeout(resolve, at));
-        return call(at % 2 ? 'plaingrpc' : 'askinggrpc', {}, ['x']);
-      }),
-    );
+    const calls: Promise<Answer>[] = [];
+    for (let at = 0; at < 400; at++) {
+      arrived = Promise.withResolvers();
+      const answer = call(at % 2 ? 'plaingrpc' : 'askinggrpc', {}, ['x']);
+      calls.push(answer);
+      await Promise.race([arrived.promise, answer]);
+    }
+    for (const stream of open) stream.end('done');
+    const answers = await Promise.all(calls);
     assert.deepEqual([...new Set(answers.map(({ headers, body, code }) => [headers[':status'], body, code].join(' ')))], ['200 done 0']);
     assert.equal([...served.values()].filter((count) => count >= 97).length, 4);
   });
@@ -443,7 +496,8 @@ describe('HTTP/2 through the mesh', () => {
     const bytes = Buffer.from([...Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), ...settings, ...headers]);
     for (const [at, byte] of bytes.entries()) {
       socket.write(Buffer.from([byte]));
-      await new Promise((resolve) => setTimeout(resolve, at === 0 ? 100 : 1));
+      if (at === 0) await barrier();
+      await clock.advance(at === 0 ? 100 : 1);
     }
     let heard = '';
     socket.on('data', (part: Buffer) => {
@@ -486,13 +540,7 @@ describe('HTTP/2 through the mesh', () => {
     client = connect(`http://127.0.0.1:${control}`);
     const stream = client.request({ ':authority': 'askinggrpc' });
     await new Promise((resolve) => stream.once('response', resolve));
-    let before = -1;
-    await waitFor('the app to be blocked', async () => {
-      const still = sent === before;
-      before = sent;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-      return still && sent === before;
-    });
+    await stalled('the app to be blocked', () => sent);
     assert.ok(sent < 32 * 1024 * 1024, `the app could send ${sent} bytes`);
     let got = 0;
     stream.on('data', (bytes: Buffer) => {

@@ -8,11 +8,11 @@ import { after, afterEach, before, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { WebSocket } from 'ws';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf } from '#model/keys.ts';
 import { apps, grpcMethods, type Protocol, request, seen } from '#mesh-agent/testing/apps.ts';
 import { type Ask, clients, type Ending } from '#mesh-agent/testing/clients.ts';
-import { clusterId, Mesh } from '#mesh-agent/testing/fixture.ts';
+import { clusterId, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
 const protocols: Protocol[] = ['http1', 'http2', 'grpc', 'websocket', 'tcp'];
 const serviceProtocols = { http1: 'http', http2: 'http', grpc: 'grpc', websocket: 'http', tcp: 'tcp' } as const;
@@ -33,7 +33,7 @@ const ports = new Map<string, number>();
 const policies = new Set<string>();
 
 before(async () => {
-  mesh = await Mesh.create('prod');
+  mesh = await Mesh.create('prod', new MeshClock());
   for (const name of protocols) {
     const app = await apps[name]();
     mesh.onClose(app.close);
@@ -51,7 +51,7 @@ before(async () => {
     await mesh.placeIdentity(name);
     await mesh.place({ name, control, upstreams: [{ service: 'tcp', port: tcp }] });
   }
-  await mesh.start({ detectMs: 150 });
+  await mesh.start();
   await waitFor('the sidecar', () => mesh.agent.unready() === undefined);
 });
 
@@ -73,7 +73,7 @@ async function access(source: string, target: string, decision: 'allow' | 'deny'
 
 function askOf(protocol: Protocol, source: string): Ask {
   const port = ports.get(protocol === 'tcp' ? `${source} tcp` : source) ?? 0;
-  return { port, service: protocol, framing: 'sized', deadlineMs: 5000 };
+  return { port, service: protocol, framing: 'sized', deadlineMs: patienceMs };
 }
 
 const call = (protocol: Protocol, source: string): Promise<Ending> => clientOf[protocol](askOf(protocol, source));
@@ -204,14 +204,12 @@ describe('a policy that changes to deny', () => {
     tcp: /^ECONNRESET$/,
   };
   for (const protocol of protocols) {
-    it(`ends an open call within seconds: ${protocol}`, async () => {
+    it(`ends an open call at once: ${protocol}`, async () => {
       const atApp = once(seen, `${protocol} begun`);
       const { begun, ended } = open[protocol]();
       await Promise.all([atApp, begun]);
-      const startedAt = performance.now();
       await access('front', protocol, 'deny');
       assert.match(await ended, endings[protocol]);
-      assert.ok(performance.now() - startedAt < 10_000);
       assert.equal(await call(protocol, 'front'), refusals[protocol]);
     });
   }
@@ -222,7 +220,8 @@ describe('a policy that changes to deny', () => {
     await begun;
     await access('other', 'tcp', 'deny');
     await becomes('tcp', 'other', refusals.tcp);
-    assert.equal(await Promise.race([ended, new Promise((resolve) => setTimeout(() => resolve('open'), 100))]), 'open');
+    // A reset would arrive before the end of a later call on the same way.
+    assert.equal(await Promise.race([ended, call('tcp', 'front')]), 'whole');
   });
 });
 

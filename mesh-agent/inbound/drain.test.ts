@@ -4,9 +4,8 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it, test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Drain, endingNow, type Moment } from './drain.ts';
-import { Mesh } from '#mesh-agent/testing/fixture.ts';
+import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
 describe('the connections that close in a step of the drain', () => {
   const moment: Moment = { leftMs: 20_000, stepMs: 100, idleMs: 2000, answerMs: 30_000, hasOther: true };
@@ -68,8 +67,9 @@ describe('the connections that close in a step of the drain', () => {
   });
 });
 
+const clock = new MeshClock();
+
 test('a drain closes nothing if its end is unknown, or passed before it began', async () => {
-  const clock = new SimulatedClock();
   const drains = [undefined, -5000, 500].map((leftMs) => {
     const seen = { ended: 0 };
     const connection = { quietMs: 60_000, isAwaited: false, leave: () => void seen.ended++ };
@@ -86,13 +86,15 @@ test('a drain closes nothing if its end is unknown, or passed before it began', 
 
 const drainMs = 7000;
 const bigBytes = 64 * 2 ** 20;
-const slowMs = 3000;
+/** Sends the response to `slow`. */
+let answerSlow: (() => void) | undefined;
 
-/** Answers each line with the id of the instance: `slow` after a while, `big` with many bytes. */
+/** Answers each line with the id of the instance: `slow` on request, `big` with many bytes. */
 async function startApp(mesh: Mesh, id: string): Promise<number> {
   const answer = (socket: Socket, line: string): void => {
     if (line === 'big') socket.write(Buffer.alloc(bigBytes, id));
-    else setTimeout(() => socket.write(`${id}\n`), line === 'slow' ? slowMs : 0);
+    else if (line === 'slow') answerSlow = () => void socket.write(`${id}\n`);
+    else socket.write(`${id}\n`);
   };
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
@@ -123,7 +125,7 @@ class Client {
     this.socket.on('error', (error: NodeJS.ErrnoException) => (this.end = error.code ?? error.message));
     this.socket.on('close', () => {
       this.end ??= 'clean';
-      this.endedAt = performance.now();
+      this.endedAt = clock.monotonic();
     });
   }
 
@@ -136,6 +138,12 @@ class Client {
 
 const answerBytes = 'db-0\n'.length;
 const endsOf = (clients: readonly Client[]): (string | undefined)[] => [...new Set(clients.map(({ end }) => end))];
+const closedOf = (clients: readonly Client[]): number => clients.filter(({ end }) => end !== undefined).length;
+
+async function answered(clients: Client[]): Promise<Client[]> {
+  await waitFor('their responses', () => clients.every(({ lines, bytes, end }) => bytes === lines * answerBytes || end !== undefined));
+  return clients;
+}
 
 describe('a draining instance with protocol tcp', () => {
   let mesh: Mesh;
@@ -144,11 +152,11 @@ describe('a draining instance with protocol tcp', () => {
   let busy: Client[];
   let slow: Client;
   let big: Client;
-  const halfEnded = () =>
-    waitFor('half of the idle connections to close', () => idle.filter(({ end }) => end !== undefined).length >= idle.length / 2);
+  /** How the connections in use had ended when half of the idle ones were closed. */
+  let endsInUse: (string | undefined)[];
 
   before(async () => {
-    mesh = await Mesh.create('prod');
+    mesh = await Mesh.create('prod', clock);
     port = await freePort();
     const [one, other] = [
       { id: 'db-0', app: await startApp(mesh, 'db-0'), mesh: await freePort() },
@@ -161,48 +169,55 @@ describe('a draining instance with protocol tcp', () => {
     await mesh.instance('db', one.id, one.mesh);
     await mesh.start({ drainOpenMs: 300, drainIdleMs: 1000 });
 
-    const answered = async (clients: Client[]): Promise<Client[]> => {
-      await waitFor('their responses', () => clients.every(({ lines, bytes }) => bytes === lines * answerBytes));
-      return clients;
-    };
     const dial = (count: number) => answered(Array.from({ length: count }, () => new Client(port).say('hello')));
     for (let batch = 0; batch < 6; batch++) idle.push(...(await dial(50)));
     busy = await dial(5);
     [slow, big] = (await dial(2)) as [Client, Client];
     slow.say('slow');
     big.say('big').socket.pause();
+    await waitFor('the app to get both requests', () => answerSlow && big.socket.readableLength > 0);
+    await clock.advance(100);
     // Now the two are idle for longer than the others: they would close first.
     await answered(idle.map((client) => client.say('hello')));
 
     await mesh.instance('db', other.id, other.mesh);
     await mesh.instance('db', one.id, one.mesh, { desired: 'draining' });
-    const draining = { ...one, draining: true, drainUntil: Date.now() + drainMs };
-    await mesh.place({ name: 'db', protocol: 'tcp', instances: [draining, other] });
+    const drainUntil = clock.now() + drainMs;
+    await mesh.place({ name: 'db', protocol: 'tcp', instances: [{ ...one, draining: true, drainUntil }, other] });
+    await mesh.agent.reload();
+    await waitFor('the other instance', () => mesh.agent.endpoints('db').endpoints.some(({ instance_id }) => instance_id === other.id));
+
+    // The responses also show that the ends of the previous step have arrived.
+    while (closedOf(idle) < idle.length / 2 && clock.now() < drainUntil) {
+      await clock.advance(100);
+      await answered(busy.map((client) => client.say('again')));
+    }
+    endsInUse = endsOf([...busy, slow, big]);
+    answerSlow?.();
+    big.socket.resume();
+    await answered([slow]);
+    await waitFor('the large response', () => big.bytes === answerBytes + bigBytes || big.end);
+    const [elsewhere] = (await dial(1)) as [Client];
+    while (clock.now() < drainUntil) {
+      await clock.advance(100);
+      await answered([elsewhere.say('hello')]);
+    }
+    elsewhere.socket.destroy();
+    await waitFor('all connections to close', () => !endsOf([...idle, ...busy, slow, big]).includes(undefined));
   });
 
   after(() => mesh.close());
 
-  it('keeps a busy connection until it is idle, and loses no response', async () => {
-    let isOver = false;
-    for (const client of busy) client.socket.on('data', () => setTimeout(() => isOver || client.say('again'), 20));
-    for (const client of busy) client.say('again');
-    await halfEnded();
-    assert.deepEqual(endsOf(busy), [undefined]);
-    isOver = true;
-    await waitFor('the connections to close', () => !endsOf(busy).includes(undefined));
-    assert.deepEqual(endsOf(busy), ['clean']);
+  it('keeps a busy connection until it is idle, and loses no response', () => {
+    assert.deepEqual([endsInUse, endsOf(busy)], [[undefined], ['clean']]);
     for (const { lines, bytes } of busy) assert.deepEqual([bytes, lines > 10], [lines * answerBytes, true]);
   });
 
-  it('loses no byte of a late response, or of one with a slow reader', async () => {
-    await halfEnded();
-    big.socket.resume();
-    await waitFor('the connections to close', () => !endsOf([slow, big]).includes(undefined));
+  it('loses no byte of a late response, or of one with a slow reader', () => {
     assert.deepEqual([slow.end, slow.bytes, big.end, big.bytes], ['clean', 2 * answerBytes, 'clean', answerBytes + bigBytes]);
   });
 
   it('closes hundreds of idle connections one after another, and their callers reach another instance', async () => {
-    await waitFor('all connections to close', () => !endsOf(idle).includes(undefined));
     assert.deepEqual(endsOf(idle), ['clean']);
     const times = idle.map(({ endedAt }) => endedAt).sort((one, other) => one - other);
     const middleMs = (times[Math.floor(idle.length * 0.75)] ?? 0) - (times[Math.floor(idle.length * 0.25)] ?? 0);
@@ -215,7 +230,7 @@ describe('a draining instance with protocol tcp', () => {
 });
 
 it('a replaced mesh agent accepts no connections, and closes idle ones one after another', async (t) => {
-  const mesh = await Mesh.create('prod');
+  const mesh = await Mesh.create('prod', clock);
   t.after(() => mesh.close());
   const [port, app] = [await freePort(), await startApp(mesh, 'db-0')];
   const instance = { id: 'db-0', app, mesh: await freePort() };
@@ -228,9 +243,11 @@ it('a replaced mesh agent accepts no connections, and closes idle ones one after
   const clients = Array.from({ length: 30 }, () => new Client(port).say('hello'));
   await waitFor('their responses', () => clients.every(({ bytes }) => bytes === answerBytes));
   const left = agent.leave(4000);
-  await waitFor('half of them to close', () => clients.filter(({ end }) => end !== undefined).length >= clients.length / 2);
+  await clock.advance(1500);
   const late = new Client(port);
+  await waitFor('some of them to close', () => late.end && closedOf(clients) >= clients.length / 3);
   assert.ok(endsOf(clients).includes(undefined));
+  await clock.advance(2500);
   await left;
   await waitFor('all connections to close', () => !endsOf(clients).includes(undefined));
   assert.deepEqual([endsOf(clients), late.end], [['clean'], 'ECONNREFUSED']);

@@ -8,11 +8,14 @@ import { connect as connectTls } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { InstancePort } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { clusterId, type ExtraPort, Mesh } from '#mesh-agent/testing/fixture.ts';
+import { defaultLimits } from '#mesh-agent/io/limits.ts';
+import { clusterId, type ExtraPort, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
 const container = '127.9.1.2';
 const addresses = { back: '127.211.0.10', admin: '127.211.0.11', sql: '127.211.0.12' };
 
+const detectMs = 300;
+const clock = new MeshClock();
 let mesh: Mesh;
 let control: number;
 let names: number;
@@ -37,7 +40,7 @@ function web(name: string): Promise<number> {
 }
 
 before(async () => {
-  mesh = await Mesh.create('prod');
+  mesh = await Mesh.create('prod', clock);
   [control, names, fixed] = [await freePort(), await freePort(), await freePort()];
   const greeter = createTcpServer((socket) => void socket.on('error', () => undefined).end('sql'));
   const extra: ExtraPort[] = [
@@ -59,7 +62,7 @@ before(async () => {
   await mesh.place({ name: 'back', instances: [main] });
   await mesh.place({ name: 'front', control, allow: ['127.9.1.0/24'], upstreams: [{ service: 'back', called: 5432, port: fixed }] });
   const range = '127.211.0.0/16';
-  await mesh.start({ detectMs: 300 }, { names: { port: names, range, resolvers: { file: '/nonexistent', port: 1 } } });
+  await mesh.start({ detectMs }, { names: { port: names, range, resolvers: { file: '/nonexistent', port: 1 } } });
   await waitFor('the sidecar', () => mesh.agent.unready() === undefined);
 });
 
@@ -120,7 +123,10 @@ test('an HTTP port waits longer than a tcp port for the first bytes, which the n
   t.after(() => socket.destroy());
   await once(socket, 'connect');
   const tcpPort = main.extra.find(({ protocol }) => protocol === 'tcp')?.mesh ?? 0;
-  assert.match(await talk('127.0.0.1', tcpPort), /ECONNRESET/);
+  const silent = talk('127.0.0.1', tcpPort);
+  await clock.started(defaultLimits.handshakeMs);
+  await clock.expire(detectMs);
+  assert.match(await silent, /ECONNRESET/);
   const tls = connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
   await once(tls, 'secureConnect');
   await waitFor('the refusal of a caller without a certificate', () => tls.destroyed);
@@ -148,7 +154,10 @@ test('an instance accepts calls only while all its ports are open, and a drain c
   const accepting = (): string[] => mesh.agent.services().find(({ service }) => service === 'back')?.instances ?? [];
   assert.deepEqual(accepting(), ['back-0']);
   await mesh.place({ name: 'back', instances: [{ ...main, draining: true }] });
+  await mesh.agent.reload();
+  await clock.advance(defaultLimits.drainOpenMs);
   const ports = [main.mesh, ...main.extra.map((one) => one.mesh)];
-  for (const port of ports) await waitFor(`port ${port} to close`, async () => /ECONNREFUSED/.test(await talk('127.0.0.1', port, '\x00')));
-  assert.deepEqual(mesh.agent.connections('back', 'back-0'), { inbound: 0, accepting: false });
+  for (const port of ports) assert.match(await talk('127.0.0.1', port), /ECONNREFUSED/);
+  await waitFor('idle connections to close', () => mesh.agent.connections('back', 'back-0')?.inbound === 0);
+  assert.equal(mesh.agent.connections('back', 'back-0')?.accepting, false);
 });

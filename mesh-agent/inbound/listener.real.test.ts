@@ -10,8 +10,10 @@ import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { shown, vectors } from '#e2e/harness/certificate-cases.ts';
 import { createAuthorities, type RootAuthority } from '#pki/ca/authority.ts';
-import { type Issued, Mesh } from '#mesh-agent/testing/fixture.ts';
+import { type Issued, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
+const limits = { detectMs: 150, idleMs: 1500, halfClosedIdleMs: 400, handshakeMs: 500 };
+const clock = new MeshClock();
 let mesh: Mesh;
 let app: Server;
 let appPort: number;
@@ -26,7 +28,7 @@ const echo = (socket: Socket): void => {
 };
 
 before(async () => {
-  mesh = await Mesh.create();
+  mesh = await Mesh.create('dev', clock);
   [appPort, meshPort] = [await freePort(), await freePort()];
   app = createServer({ allowHalfOpen: true }, (socket) => {
     appSockets.push(socket);
@@ -42,7 +44,7 @@ before(async () => {
   await mesh.policy('ledger', '*', 'ledger', 'strict', true);
   await mesh.placeIdentity('ledger');
   await mesh.place({ name: 'ledger', protocol: 'tcp', instances: [{ id: 'ledger-0', app: appPort, mesh: meshPort }] });
-  await mesh.start({ detectMs: 150, idleMs: 1500, halfClosedIdleMs: 400, handshakeMs: 500 });
+  await mesh.start(limits);
   await waitFor('policies', () => mesh.agent.policies('*').policies.length === 1);
 });
 
@@ -81,6 +83,12 @@ function dialTls(identity: Issued | undefined, port = meshPort): TLSSocket {
   });
 }
 
+async function renew(issued?: Issued): Promise<Issued> {
+  const placed = await mesh.placeIdentity('ledger', issued);
+  await mesh.agent.reload();
+  return placed;
+}
+
 async function setPolicy(mode: 'strict' | 'permissive' | 'disabled', required: boolean): Promise<void> {
   await mesh.policy('ledger', '*', 'ledger', mode, required);
   await waitFor('the policy', () => mesh.agent.policies('*').policies.some((p) => p.mode === mode && p.mtls_required === required));
@@ -104,12 +112,13 @@ it('a caller that resets during its handshake is no refusal, and never reaches t
   const tls = connectTls({ socket: carrier, ca: mesh.authorities.root.certPem, rejectUnauthorized: false, cert, key });
   tls.on('error', () => undefined);
   await new Promise((resolve) => tls.once('secureConnect', resolve));
-  tls.write('hello');
-  await new Promise((resolve) => setTimeout(resolve, 30));
+  await new Promise((resolve) => tls.write('hello', resolve));
   tcp.write(Buffer.concat(held));
   tcp.resetAndDestroy();
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  assert.deepEqual([appSockets.length, mesh.logLines.filter(({ msg }) => String(msg).startsWith('refused'))], [0, []]);
+  await waitFor('the connection to close', () => inboundOpen() === 0);
+  // Only this later caller reaches the app.
+  assert.equal(await talk(mesh.issue('anyone')), 'hello');
+  assert.deepEqual([appSockets.length, mesh.logLines.filter(({ msg }) => String(msg).startsWith('refused'))], [1, []]);
   tls.destroy();
 });
 
@@ -190,13 +199,15 @@ describe('identity checks, in order', () => {
       const adopted = (authority: RootAuthority) =>
         openssl.adopt(authority.certPem, String(authority.key?.export({ type: 'pkcs8', format: 'pem' })));
       const pairs = shown({ openssl, root: adopted(root), issuing: adopted(issuing) }, vector);
+      // OpenSSL dates its certificates by the real time.
+      clock.jumpWall(Date.now() - clock.now());
       const answer = await talk({ certPem: pairs.map(({ certPem }) => certPem).join(''), keyPem: pairs[0]?.keyPem ?? '', fingerprint: '' });
       assert.equal(answer, verdict === 'accepted' ? 'hello' : undefined);
       if (verdict !== 'accepted') await waitFor(verdict, () => mesh.refusals().includes(verdict));
     });
   }
 
-  it('a revoked certificate is refused, and its open connection closes within a second', async () => {
+  it('a revoked certificate is refused, and its open connection closes at once', async () => {
     const issued = mesh.issue('anyone');
     const socket = dialTls(issued);
     socket.on('error', () => undefined);
@@ -204,10 +215,8 @@ describe('identity checks, in order', () => {
     socket.write('x');
     await new Promise((resolve) => socket.once('data', resolve));
     const closed = new Promise((resolve) => socket.once('close', resolve));
-    const startedAt = performance.now();
     await mesh.revoke(issued.fingerprint, 'spiffe://photoncloud/demo/service/anyone');
     await closed;
-    assert.ok(performance.now() - startedAt < 1000);
     await waitFor('the reason', () => mesh.refusals().includes('revoked'));
     assert.equal(await talk(issued), undefined);
     assert.deepEqual(
@@ -223,12 +232,13 @@ describe('identity checks, in order', () => {
     socket.on('error', () => undefined);
     await new Promise((resolve) => socket.once('secureConnect', resolve));
     const closed = new Promise((resolve) => socket.once('close', resolve));
-    const startedAt = performance.now();
-    await mesh.revoke(issued.fingerprint, 'spiffe://photoncloud/demo/service/anyone', Date.now() + 90_000 + 600);
+    await mesh.revoke(issued.fingerprint, 'spiffe://photoncloud/demo/service/anyone', clock.now() + 90_000 + 600);
+    await clock.started(600);
+    await clock.advance(599);
     assert.equal(await talk(issued), 'hello');
+    assert.equal(socket.closed, false);
+    await clock.advance(1);
     await closed;
-    const tookMs = performance.now() - startedAt;
-    assert.ok(tookMs > 500 && tookMs < 1600, `closed after ${tookMs} ms`);
     assert.equal(await talk(issued), undefined);
   });
 });
@@ -240,8 +250,9 @@ describe('detected protocols', () => {
       const socket = connect(meshPort, '127.0.0.1');
       socket.on('error', () => undefined);
       if (say !== '') socket.write(say);
-      socket.resume();
-      await new Promise((resolve) => socket.once('close', resolve));
+      const closed = new Promise((resolve) => socket.resume().once('close', resolve));
+      if (!say.startsWith('GET')) await clock.expire(limits.detectMs);
+      await closed;
     }
     assert.equal(appSockets.length, 0);
     assert.equal(mesh.refusals().filter((reason) => reason === 'policy_refuses_plain').length, 3);
@@ -251,6 +262,7 @@ describe('detected protocols', () => {
     await setPolicy('permissive', true);
     onApp = (socket) => void socket.write('220 welcome');
     const socket = connect(meshPort, '127.0.0.1');
+    await clock.expire(limits.detectMs);
     assert.equal(String(await new Promise((resolve) => socket.once('data', resolve))), '220 welcome');
     socket.destroy();
   });
@@ -267,6 +279,7 @@ describe('detected protocols', () => {
       socket.write(byte);
       await new Promise((resolve) => setImmediate(resolve));
     }
+    await clock.expire(limits.detectMs);
     await waitFor('the echo after the detection time', () => got === 'PRI * HTTP/2.0');
     socket.destroy();
   });
@@ -275,16 +288,24 @@ describe('detected protocols', () => {
     await setPolicy('permissive', true);
     const socket = connect({ port: meshPort, host: '127.0.0.1', allowHalfOpen: true });
     socket.end('hi');
+    await clock.expire(limits.detectMs);
     assert.equal((await socket.toArray()).join(''), 'hi');
   });
 
   it('an incomplete handshake ends at its own deadline', async () => {
     const socket = connect(meshPort, '127.0.0.1');
     socket.on('error', () => undefined);
-    const drip = setInterval(() => socket.write(Buffer.from([0x16])), 20);
-    await new Promise((resolve) => socket.once('close', resolve));
-    clearInterval(drip);
-    await waitFor('the reason', () => mesh.refusals().some((reason) => reason.startsWith('handshake_')));
+    const closed = new Promise((resolve) => socket.once('close', resolve));
+    // The head of a TLS record of 4 KB.
+    socket.setNoDelay().write(Buffer.from([0x16, 3, 1, 16, 0]));
+    await clock.started(limits.handshakeMs);
+    for (let step = 0; step < 10; step++) {
+      assert.deepEqual(mesh.refusals(), []);
+      socket.write(Buffer.from([1]));
+      await clock.advance(limits.handshakeMs / 10);
+    }
+    await closed;
+    assert.equal(mesh.refusals()[0], 'handshake_timeout');
   });
 });
 
@@ -302,7 +323,7 @@ describe('open connections', () => {
     await setPolicy('strict', true);
     onApp = (socket) => {
       socket.resume();
-      socket.on('end', () => setTimeout(() => socket.end('slow reply'), 100));
+      socket.on('end', () => void clock.advance(limits.halfClosedIdleMs - 1).then(() => socket.end('slow reply')));
     };
     const socket = connectTls({
       socket: connect({ port: meshPort, host: '127.0.0.1', allowHalfOpen: true }),
@@ -327,7 +348,9 @@ describe('open connections', () => {
     };
     const before = readdirSync('/proc/self/fd').length;
     for (let batch = 0; batch < 20; batch++) await Promise.all(Array.from({ length: 50 }, end));
-    assert.ok(appSockets.length > 900, `${appSockets.length} reached the app`);
+    await waitFor('all ends to reach the app', () => appSockets.filter(({ readableEnded }) => readableEnded).length === 1000);
+    assert.equal(inboundOpen(), 1000);
+    await clock.advance(limits.halfClosedIdleMs);
     await waitFor('the connections to close', () => inboundOpen() === 0);
     // The app runs in this process too, and has descriptors of its own.
     for (const socket of appSockets) socket.destroy();
@@ -344,7 +367,7 @@ describe('open connections', () => {
   it('after a renewal, new handshakes use the new certificate, and open connections stay', async () => {
     const socket = await open();
     const before = socket.getPeerX509Certificate()?.fingerprint256;
-    const issued = await mesh.placeIdentity('ledger');
+    const issued = await renew();
     await waitFor(
       'the new certificate in use',
       () => (mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256 === issued.fingerprint,
@@ -365,13 +388,13 @@ describe('open connections', () => {
     };
     let last = '';
     for (let renewal = 0; renewal < 3; renewal++) {
-      last = (await mesh.placeIdentity('ledger', mesh.issue('ledger', { lifetimeMs: 10_000 }))).fingerprint;
+      last = (await renew(mesh.issue('ledger', { lifetimeMs: 10_000 }))).fingerprint;
       await waitFor('the certificate to be presented', async () => (await shown()) === last);
     }
-    await mesh.placeIdentity('ledger', { ...mesh.issue('ledger'), certPem: 'truncated while it was written' });
+    await renew({ ...mesh.issue('ledger'), certPem: 'truncated while it was written' });
     await waitFor('the problem', () => (mesh.agent.services()[0]?.problems.length ?? 0) > 0);
     assert.equal(await shown(), last);
-    await mesh.placeIdentity('ledger');
+    await renew();
     await waitFor('the next certificate', async () => (await shown()) !== last);
   });
 
@@ -385,7 +408,7 @@ describe('open connections', () => {
     assert.equal(await talk(mesh.issue('anyone')), 'hello', "the service continues: refusing the certificate is its callers' task");
     assert.equal(socket.destroyed, false);
     const closed = new Promise((resolve) => socket.once('close', resolve));
-    const { fingerprint } = await mesh.placeIdentity('ledger');
+    const { fingerprint } = await renew();
     await closed;
     assert.equal(inUse(), fingerprint);
     assert.ok(mesh.refusals().includes('own_revoked'));
@@ -394,18 +417,18 @@ describe('open connections', () => {
 
   it('a broken certificate file is reported, and the previous certificate stays in use', async () => {
     const good = (mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256;
-    await mesh.placeIdentity('ledger', mesh.issue('other'));
+    await renew(mesh.issue('other'));
     await waitFor('the problem', () => {
       const [problem = ''] = (mesh.agent.services() as { problems: string[] }[])[0]?.problems ?? [];
       return /ledger\.pem.*is not the service ledger/.test(problem);
     });
     assert.equal((mesh.agent.services() as { fingerprint_sha256: string }[])[0]?.fingerprint_sha256, good);
     assert.equal(await talk(mesh.issue('anyone')), 'hello');
-    await mesh.placeIdentity('ledger');
+    await renew();
     await waitFor('the end of the problem', () => (mesh.agent.services() as { problems: string[] }[])[0]?.problems.length === 0);
   });
 
-  it('a policy that becomes strict closes plaintext connections within a second, and leaves mTLS alone', async () => {
+  it('a policy that becomes strict closes plaintext connections at once, and leaves mTLS alone', async () => {
     await setPolicy('permissive', false);
     const secure = await open();
     const plain = connect(meshPort, '127.0.0.1');
@@ -413,10 +436,8 @@ describe('open connections', () => {
     plain.on('error', () => undefined);
     plain.write('x then more to be opaque');
     await Promise.race([closed, new Promise((resolve) => plain.once('data', resolve))]);
-    const startedAt = performance.now();
     await mesh.policy('ledger', '*', 'ledger', 'strict', true);
     await closed;
-    assert.ok(performance.now() - startedAt < 1000);
     assert.ok(mesh.refusals().includes('policy_refuses_plain'));
     secure.write('still');
     assert.equal(String(await new Promise((resolve) => secure.once('data', resolve))), 'still');

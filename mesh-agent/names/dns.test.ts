@@ -7,8 +7,11 @@ import { after, before, test } from 'node:test';
 import { type DecodedPacket, decode, type OptAnswer, type RecordType, TRUNCATED_RESPONSE } from 'dns-packet';
 import fc from '#model/testing/fast-check.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
-import { rcodeOf, withId } from './dns-message.ts';
+import { parseQuery, type Query, rcodeOf, withId } from './dns-message.ts';
+import { Forwarder } from './forwarder.ts';
+import { HostResolvers } from './host-resolvers.ts';
 import { askOverTcp, Client, flood, lookUp, queryFor, type Reply, replyTo, type Server, startResolver, summary } from './testing/dns.ts';
 
 const range = '127.211.0.0/16';
@@ -147,16 +150,36 @@ test('an answer with another id or question does not count', async () => {
   assert.equal(await ask('example.com'), 'NOERROR A 192.0.2.1');
 });
 
-test('if a resolver is silent or fails, the next one answers; if all are, the query fails', async () => {
-  replies[0] = () => undefined;
+test('if a resolver is silent, the next one answers, and is asked first from then on; if all are, there is no answer', async () => {
+  const clock = new SimulatedClock();
+  const servers = new HostResolvers({ file: join(mesh.dir, 'resolv.conf'), isOwn: () => false, clock });
+  const forwarder = new Forwarder({ resolvers: servers, port: resolverPort, clock });
+  let silenced = 0;
+  const silent: Reply = () => void silenced++;
+  /** `silences`: how many tries get no answer. */
+  const forward = async (silences: number): Promise<string | undefined> => {
+    silenced = 0;
+    const answer = forwarder.forward({ ...(parseQuery(queryFor('example.com')) as Query), isLong: false });
+    for (let count = 1; count <= silences; count++) {
+      await waitFor('the query at a silent resolver', () => silenced === count);
+      await clock.advance(1200);
+    }
+    return answer.then((packet) => packet && summary(packet));
+  };
+  replies[0] = silent;
+  replies[1] = address;
+  assert.equal(await forward(1), 'NOERROR A 192.0.2.1');
+  replies[0] = (query) => replyTo(query, [{ type: 'A', name: 'example.com', data: '192.0.2.9' }]);
+  assert.equal(await forward(0), 'NOERROR A 192.0.2.1');
+  replies[0] = replies[1] = silent;
+  assert.equal(await forward(3), undefined);
+});
+
+test('if a resolver fails, the next one answers; if all do, the query fails', async () => {
+  replies[0] = (query) => replyTo(query, [], 2);
   replies[1] = address;
   assert.equal(await ask('example.com'), 'NOERROR A 192.0.2.1');
-  const startedAt = performance.now();
-  assert.equal(await ask('example.com'), 'NOERROR A 192.0.2.1');
-  assert.ok(performance.now() - startedAt < 1000, 'the silent one is asked last');
-  replies[0] = replies[1] = (query) => replyTo(query, [], 2);
-  assert.equal(await ask('example.com'), 'SERVFAIL');
-  replies[0] = replies[1] = () => undefined;
+  replies[1] = replies[0];
   assert.equal(await ask('example.com'), 'SERVFAIL');
 });
 

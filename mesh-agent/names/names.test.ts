@@ -8,7 +8,9 @@ import { after, before, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { Mesh } from '#mesh-agent/testing/fixture.ts';
+import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
+import { framed } from './dns-message.ts';
+import { queryFor } from './testing/dns.ts';
 
 const range = '127.211.0.0/16';
 /** Source addresses of containers. */
@@ -23,6 +25,8 @@ const addresses = {
   worker: '127.211.0.16',
 };
 
+const detectMs = 300;
+const clock = new MeshClock();
 let mesh: Mesh;
 let port: number;
 
@@ -37,7 +41,7 @@ async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Serve
 }
 
 before(async () => {
-  mesh = await Mesh.create();
+  mesh = await Mesh.create('dev', clock);
   port = await freePort();
   await mesh.policy('all', '*', '*', 'strict', true);
   const web = createHttpServer((req, res) => void res.end(`${String(req.headers['x-photoncloud-peer'])} ${req.headers.host}`));
@@ -68,7 +72,7 @@ before(async () => {
   for (const name of ['front', 'other']) await mesh.placeIdentity(name);
   await mesh.place({ name: 'front', allow: ['127.9.1.0/24'] });
   await mesh.place({ name: 'other', allow: ['127.9.2.0/24'] });
-  await mesh.start({ detectMs: 300 }, { names: { port, range, resolvers: { file: '/nonexistent', port: 1 } } });
+  await mesh.start({ detectMs }, { names: { port, range, resolvers: { file: '/nonexistent', port: 1 } } });
   await waitFor('the services to serve', () => mesh.agent.services().every(({ problems }) => problems.length === 0));
 });
 
@@ -95,6 +99,12 @@ function talk(host: string, text: string, localAddress = front): Promise<string>
     socket.on('end', () => resolve(received));
     socket.on('error', ({ message }) => resolve(`${received}${message}`));
   });
+}
+
+/** For a caller whose first bytes do not show its protocol. */
+async function afterDetection(answer: Promise<string>): Promise<string> {
+  await clock.expire(detectMs);
+  return answer;
 }
 
 test('an HTTP request to the address of a service reaches it, under the identity of the caller', async () => {
@@ -128,7 +138,7 @@ test('the proxy finds services by the names of the stack of the caller', async (
     const [answer] = (await once(call, 'response')) as [IncomingMessage];
     return (await answer.setEncoding('utf8').toArray()).join('');
   };
-  await waitFor('the proxy to listen', () => through({ host: 'shop-web' }).catch(() => undefined));
+  await mesh.agent.reload();
   await waitFor('the names to be known', async () => (await through({ host: 'web' })) === 'the web of the shop, called web');
   assert.equal(await through({ host: 'www.internal:80' }), 'the web of the shop, called www.internal:80');
   assert.equal(await through({ 'x-photoncloud-service': 'web', host: 'example.com' }), 'the web of the shop, called example.com');
@@ -144,12 +154,13 @@ test('a service without instances or ports, or that does not exist yet, answers 
   assert.match(await get(addresses.idle), /^503 no_endpoint no instance of idle is ready/);
   assert.match(await get(addresses.worker), /^404 no_port the service worker has no port/);
   assert.match(await get(addresses.planned), /^404 unknown_service the service planned does not exist/);
-  assert.match(await talk(addresses.planned, ''), /ECONNRESET/, 'a client that waits for the server is reset');
+  assert.match(await afterDetection(talk(addresses.planned, '')), /ECONNRESET/, 'a client that waits for the server is reset');
   await serve(
     'planned',
     'http',
     createHttpServer((_req, res) => void res.end('created')),
   );
+  await mesh.agent.reload();
   await waitFor('the new service to answer', async () => (await get(addresses.planned)) === '200  created');
 });
 
@@ -158,8 +169,8 @@ test('a released address leads to its old service only', async () => {
 });
 
 test('an address without a service is refused', async () => {
-  assert.match(await get('127.211.9.9'), /^404 unknown_service no service has the address 127.211.9.9/);
-  assert.match(await talk('127.211.9.9', '\x00\x01'), /ECONNRESET/);
+  assert.match(await clock.runDuring(get('127.211.9.9'), 1000), /^404 unknown_service no service has the address 127.211.9.9/);
+  assert.match(await clock.runDuring(talk('127.211.9.9', '\x00\x01'), 1000), /ECONNRESET/);
 });
 
 test('a caller that belongs to no service is refused, and logged once', async () => {
@@ -169,7 +180,7 @@ test('a caller that belongs to no service is refused, and logged once', async ()
     refused.map(({ reason }) => reason),
     ['peer_refused'],
   );
-  assert.match(await talk(addresses.db, 'hello', stranger), /ECONNRESET/);
+  assert.match(await afterDetection(talk(addresses.db, 'hello', stranger)), /ECONNRESET/);
 });
 
 test('a process is known by the virtual address of its service', async () => {
@@ -177,6 +188,19 @@ test('a process is known by the virtual address of its service', async () => {
   await waitFor('the address to be known', async () => (await get(addresses.web, '127.211.0.30')).startsWith('200  spiffe'));
   assert.equal(await get(addresses.web, '127.211.0.30'), '200  spiffe://photoncloud/demo/service/front web:8080');
   assert.equal(await get(addresses.web, addresses.web), '200  spiffe://photoncloud/demo/service/web web:8080', 'also in its own service');
+});
+
+test('a DNS connection closes ten seconds after its last query', async () => {
+  const socket = connect({ host: '127.211.0.1', port, localAddress: front });
+  const closed = once(socket, 'close');
+  for (let count = 0; count < 3; count++) {
+    socket.write(framed(queryFor('db')));
+    await Promise.race([once(socket, 'data'), closed]);
+    assert.equal(socket.closed, false);
+    await clock.advance(9999);
+  }
+  await clock.advance(1);
+  await closed;
 });
 
 test('a starting sidecar reports a service only when it answers names', async () => {
@@ -202,5 +226,5 @@ test('a names port in use is reported, and used later when it is free', async ()
   assert.ok(agent.services().every(({ taken }) => taken.includes(`0.0.0.0:${used}`)));
   assert.match(agent.unready() ?? '', /names do not work: .*EADDRINUSE/);
   blocker.close();
-  await waitFor('the port to be used', () => agent.services().every(({ taken }) => !taken.includes(`0.0.0.0:${used}`)));
+  await clock.runUntil('the port to be used', () => agent.services().every(({ taken }) => !taken.includes(`0.0.0.0:${used}`)));
 });

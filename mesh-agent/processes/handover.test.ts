@@ -190,5 +190,5 @@ test('several processes take over from one, and from several', async () => {
     ['echo-0', 'web-0', 'web2-0'],
   );
   // Callers keep idle connections for half a minute.
-  await waitFor('the first process to end', () => !program.isRunning, 60_000);
+  await waitFor('the first process to end', () => !program.isRunning);
 });

@@ -5,9 +5,10 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Registry } from 'prom-client';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
 import { createLog } from '#runtime/log.ts';
-import type { Store } from '#runtime/ports.ts';
+import type { Clock, Store, Timer } from '#runtime/ports.ts';
 import { systemRandom } from '#runtime/random.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance } from '#model/generated.ts';
@@ -53,6 +54,63 @@ export interface ServiceFile {
   endpoint?: string;
 }
 
+/** Simulated time for real sockets, which do not follow it: before advancing, wait for an event that shows that the bytes have arrived. */
+export class MeshClock extends SimulatedClock {
+  readonly #timers = new Set<{ delayMs: number }>();
+  #advancing = Promise.resolve();
+
+  /** Starts at the real time, by which OpenSSL checks certificates. */
+  constructor() {
+    super(Date.now());
+  }
+
+  override after(delayMs: number, run: () => void): Timer {
+    const entry = { delayMs };
+    this.#timers.add(entry);
+    const timer = super.after(delayMs, () => {
+      this.#timers.delete(entry);
+      run();
+    });
+    return {
+      cancel: () => {
+        this.#timers.delete(entry);
+        timer.cancel();
+      },
+    };
+  }
+
+  /** Calls from several sockets run one after another, so that time never goes back. */
+  override advance(byMs: number): Promise<void> {
+    this.#advancing = this.#advancing.then(() => super.advance(byMs));
+    return this.#advancing;
+  }
+
+  /** Waits until a timer of this length is pending. */
+  async started(ms: number): Promise<void> {
+    await waitFor(`a timer of ${ms} ms`, () => [...this.#timers].some(({ delayMs }) => delayMs === ms));
+  }
+
+  /** Waits for a timer of this length, and advances by as much. */
+  async expire(ms: number): Promise<void> {
+    await this.started(ms);
+    await this.advance(ms);
+  }
+
+  /** Advances in steps until the condition holds. Only for results that do not depend on the number of steps. */
+  async runUntil(what: string, holds: () => unknown, stepMs = 200): Promise<void> {
+    await waitFor(what, async () => (await holds()) || this.advance(stepMs));
+  }
+
+  /** The same until `work` has ended. */
+  async runDuring<T>(work: Promise<T>, stepMs?: number): Promise<T> {
+    let hasEnded = false;
+    const end = (): boolean => (hasEnded = true);
+    work.then(end, end);
+    await this.runUntil('the work to end', () => hasEnded, stepMs);
+    return work;
+  }
+}
+
 export class Mesh {
   readonly dir: string;
   /** The options of each opened store. */
@@ -69,18 +127,21 @@ export class Mesh {
   readonly logLines: Record<string, unknown>[] = [];
   /** Metrics of the agent that was started last. */
   registry = new Registry();
+  readonly #clock: Clock;
   readonly #cleanUps: (() => Promise<unknown> | void)[] = [];
 
-  private constructor(dir: string, environment: 'dev' | 'prod') {
+  private constructor(dir: string, environment: 'dev' | 'prod', clock: Clock) {
+    this.#clock = clock;
     this.dir = dir;
     this.environment = environment;
-    this.authorities = createAuthorities({ clusterId, now: Date.now() - 30 * 86_400_000 });
-    this.memory = new MemoryStore(systemClock);
+    this.authorities = createAuthorities({ clusterId, now: clock.now() - 30 * 86_400_000 });
+    this.memory = new MemoryStore(clock);
     this.store = this.memory.client('operator');
   }
 
-  static async create(environment: 'dev' | 'prod' = 'dev'): Promise<Mesh> {
-    const mesh = new Mesh(await ownDirectory('run', 'mesh'), environment);
+  /** On a MeshClock, agents notice a changed file only on `reload`, or when time advances. */
+  static async create(environment: 'dev' | 'prod' = 'dev', clock: Clock = systemClock): Promise<Mesh> {
+    const mesh = new Mesh(await ownDirectory('run', 'mesh'), environment, clock);
     await mkdir(join(mesh.dir, defaultConfigDir));
     await mesh.cluster();
     return mesh;
@@ -108,7 +169,8 @@ export class Mesh {
 
   async close(): Promise<void> {
     for (const run of this.#cleanUps.reverse()) await run();
-    await Promise.all(this.agents.map((agent) => agent.stop()));
+    const stopped = Promise.all(this.agents.map((agent) => agent.stop()));
+    await (this.#clock instanceof MeshClock ? this.#clock.runDuring(stopped) : stopped);
     await this.store.close();
     await rm(this.dir, { recursive: true, force: true });
   }
@@ -167,7 +229,7 @@ export class Mesh {
     return this.put(keyOf(clusterId, 'service-address', address), encodeRecord({ address, service, ...rest }));
   }
 
-  revoke(fingerprint: string, subject: string, atMs = Date.now()): Promise<void> {
+  revoke(fingerprint: string, subject: string, atMs = this.#clock.now()): Promise<void> {
     const at = new Date(atMs).toISOString();
     const record = {
       fingerprint_sha256: fingerprint,
@@ -188,7 +250,7 @@ export class Mesh {
     const leaf = issueLeaf(issuing, {
       identity: { clusterId, kind: 'service', name, ...rest.identity },
       publicKey: privateKey,
-      now: rest.now ?? Date.now(),
+      now: rest.now ?? this.#clock.now(),
       ...(rest.lifetimeMs === undefined ? {} : { lifetimeMs: rest.lifetimeMs }),
     });
     return { certPem: leaf.certPem + issuing.certPem, keyPem: privateKeyPem, fingerprint: leaf.fingerprintSha256 };
@@ -243,7 +305,7 @@ export class Mesh {
         this.opened.push(follow);
         return Promise.resolve(rest.store ?? this.memory.client('mesh'));
       },
-      clock: systemClock,
+      clock: this.#clock,
       random: systemRandom,
       limits: { ...defaultLimits, drainMs: 300, ...limits },
       log: createLog({ name: 'mesh', format: 'json', level: 'debug', destination }),

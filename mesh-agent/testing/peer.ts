@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import type { Duplex } from 'node:stream';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 import {
   ack,
   type Code,
@@ -124,7 +125,7 @@ export class Peer {
   }
 
   /** Waits until `find` succeeds; fails if the connection ends first. */
-  async hears<T>(what: string, find: () => T | undefined | false, limitMs = 30_000): Promise<T> {
+  async hears<T>(what: string, find: () => T | undefined | false, limitMs = patienceMs): Promise<T> {
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(), limitMs);
     try {

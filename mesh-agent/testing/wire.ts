@@ -8,8 +8,8 @@ import { resetStream } from '#mesh-agent/io/splice.ts';
 export type Treatment =
   | { kind: 'pass' }
   /** After this many bytes nothing arrives any more, not even the end. */
-  | { kind: 'hold'; afterBytes: number }
-  | { kind: 'drip'; bytesPerS: number }
+  | { kind: 'hold'; afterBytes: number; onHeld?: () => void }
+  | { kind: 'drip'; bytesPerS: number; pause: (ms: number) => Promise<void> }
   /** After this many bytes the receiver sees the end of the connection, or a reset. */
   | { kind: 'end' | 'reset'; afterBytes: number };
 
@@ -81,7 +81,7 @@ async function treat(bytes: Buffer, to: Socket, treatment: Treatment): Promise<v
       for (let at = 0; at < bytes.length; at += most) {
         const part = bytes.subarray(at, at + most);
         await put(part, to);
-        await new Promise((resolve) => setTimeout(resolve, (part.length / treatment.bytesPerS) * 1000));
+        await treatment.pause((part.length / treatment.bytesPerS) * 1000);
       }
       return;
     }
@@ -89,7 +89,8 @@ async function treat(bytes: Buffer, to: Socket, treatment: Treatment): Promise<v
       const passed = Math.min(treatment.afterBytes, bytes.length);
       treatment.afterBytes -= passed;
       await put(bytes.subarray(0, passed), to);
-      if (treatment.afterBytes > 0 || treatment.kind === 'hold') return;
+      if (treatment.afterBytes > 0) return;
+      if (treatment.kind === 'hold') return treatment.onHeld?.();
       if (treatment.kind === 'reset') throw new Error('the test resets the connection');
       if (to.writable) to.end();
     }

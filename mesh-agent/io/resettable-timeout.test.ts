@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MessageChannel } from 'node:worker_threads';
+import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
 import { Alarm } from './resettable-timeout.ts';
 
 const owner = { destroy: assert.fail };
@@ -27,4 +29,20 @@ test('a cleared deadline does not fire, and a stopped one leaves no timer', asyn
   alarm.set(10);
   alarm.stop();
   assert.equal(clock.pending, 0);
+});
+
+test('data that arrived while the process was blocked counts as in time', async (t) => {
+  let rung = 0;
+  const alarm = new Alarm(systemClock, 'test', owner, () => rung++);
+  const { port1, port2 } = new MessageChannel();
+  t.after(() => port1.close());
+  // Timers run next from here, before waiting data is read.
+  await nextTurn();
+  alarm.set(10);
+  port1.postMessage('a response');
+  for (const end = performance.now() + 20; performance.now() < end; );
+  await new Promise((resolve) => port2.once('message', resolve));
+  alarm.clear();
+  await nextTurn();
+  assert.equal(rung, 0);
 });

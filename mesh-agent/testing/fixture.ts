@@ -172,6 +172,8 @@ export class Mesh {
     const stopped = Promise.all(this.agents.map((agent) => agent.stop()));
     await (this.#clock instanceof MeshClock ? this.#clock.runDuring(stopped) : stopped);
     await this.store.close();
+    // Connections that only a timer ends, such as unanswered handshakes, would keep the process alive.
+    if (this.#clock instanceof MeshClock) await this.#clock.advance(defaultLimits.halfClosedIdleMs);
     await rm(this.dir, { recursive: true, force: true });
   }
 

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it, test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { SimulatedClock } from '#runtime/time/clock.ts';
 import { Drain, endingNow, type Moment } from './drain.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
@@ -67,9 +68,8 @@ describe('the connections that close in a step of the drain', () => {
   });
 });
 
-const clock = new MeshClock();
-
 test('a drain closes nothing if its end is unknown, or passed before it began', async () => {
+  const clock = new SimulatedClock();
   const drains = [undefined, -5000, 500].map((leftMs) => {
     const seen = { ended: 0 };
     const connection = { quietMs: 60_000, isAwaited: false, leave: () => void seen.ended++ };
@@ -114,7 +114,6 @@ class Client {
   last = '';
   /** `clean`, or the code of the error. */
   end: string | undefined;
-  endedAt = 0;
 
   constructor(port: number) {
     this.socket = connect(port, '127.0.0.1');
@@ -123,10 +122,7 @@ class Client {
       this.last = text;
     });
     this.socket.on('error', (error: NodeJS.ErrnoException) => (this.end = error.code ?? error.message));
-    this.socket.on('close', () => {
-      this.end ??= 'clean';
-      this.endedAt = clock.monotonic();
-    });
+    this.socket.on('close', () => (this.end ??= 'clean'));
   }
 
   say(line: string): this {
@@ -146,9 +142,12 @@ async function answered(clients: Client[]): Promise<Client[]> {
 }
 
 describe('a draining instance with protocol tcp', () => {
+  const clock = new MeshClock();
   let mesh: Mesh;
   let port: number;
   const idle: Client[] = [];
+  /** When the idle connections closed, in order. */
+  const times: number[] = [];
   let busy: Client[];
   let slow: Client;
   let big: Client;
@@ -171,6 +170,7 @@ describe('a draining instance with protocol tcp', () => {
 
     const dial = (count: number) => answered(Array.from({ length: count }, () => new Client(port).say('hello')));
     for (let batch = 0; batch < 6; batch++) idle.push(...(await dial(50)));
+    for (const { socket } of idle) socket.on('close', () => times.push(clock.monotonic()));
     busy = await dial(5);
     [slow, big] = (await dial(2)) as [Client, Client];
     slow.say('slow');
@@ -219,7 +219,6 @@ describe('a draining instance with protocol tcp', () => {
 
   it('closes hundreds of idle connections one after another, and their callers reach another instance', async () => {
     assert.deepEqual(endsOf(idle), ['clean']);
-    const times = idle.map(({ endedAt }) => endedAt).sort((one, other) => one - other);
     const middleMs = (times[Math.floor(idle.length * 0.75)] ?? 0) - (times[Math.floor(idle.length * 0.25)] ?? 0);
     // Evenly it is about a third of the drain. All at once it would be almost nothing.
     assert.ok(middleMs > drainMs / 14, `half of them closed within ${middleMs} ms`);
@@ -230,6 +229,7 @@ describe('a draining instance with protocol tcp', () => {
 });
 
 it('a replaced mesh agent accepts no connections, and closes idle ones one after another', async (t) => {
+  const clock = new MeshClock();
   const mesh = await Mesh.create('prod', clock);
   t.after(() => mesh.close());
   const [port, app] = [await freePort(), await startApp(mesh, 'db-0')];

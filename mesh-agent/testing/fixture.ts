@@ -59,7 +59,7 @@ export class MeshClock extends SimulatedClock {
   readonly #timers = new Set<{ delayMs: number }>();
   #advancing = Promise.resolve();
 
-  /** Starts at the real time, by which OpenSSL checks certificates. */
+  /** Starts at the real time, by which OpenSSL checks certificates: it refuses those issued minutes ahead. So each mesh needs its own. */
   constructor() {
     super(Date.now());
   }

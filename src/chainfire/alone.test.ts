@@ -282,6 +282,33 @@ test('requests that wait for the client to read a long response are answered whe
   await remove('given-up/', 'given-up0');
 });
 
+test('if a client cancels its waiting requests, the store reads its connection again', async () => {
+  const asking = new Client(server.url);
+  const value = 'x'.repeat(1_000_000);
+  await put('cancelled', value);
+  const ask = () => {
+    const call = asking.open('KV/Range', wire.RangeRequest, wire.RangeResponse);
+    call.send({ key: Buffer.from('cancelled') });
+    call.end();
+    return call.stream.pause();
+  };
+  const unread = Array.from({ length: 68 }, ask);
+  await Promise.all(unread.map((stream) => once(stream, 'response')));
+  const waiting = ask();
+  const { session } = waiting;
+  await once(waiting, 'finish');
+  for (const streams of [[waiting], unread]) {
+    await new Promise((resolve) => session?.ping(resolve));
+    for (const stream of streams) stream.close(8);
+    await Promise.all(streams.map((stream) => once(stream.resume(), 'close')));
+  }
+  // More than the window of the connection.
+  for (let at = 0; at < 20; at++)
+    await asking.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('cancelled'), value: Buffer.from(value) });
+  asking.close();
+  await remove('cancelled', 'cancelled0');
+});
+
 test('requests on a stream that were answered no longer count toward the memory limit', async () => {
   const talking = watch();
   const large = { create_request: { key: Buffer.alloc(1_000_000, 'x') } };

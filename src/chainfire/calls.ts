@@ -287,6 +287,11 @@ export class ClientCalls {
     }
     this.#isAnswering = false;
     if (this.#postponed.size > 0) return this.#awaitTurn();
+    this.#resumeReceiving();
+  }
+
+  /** No request waits any more. */
+  #resumeReceiving(): void {
     clearTimeout(this.#progressTimer);
     this.#progressTimer = undefined;
     this.#connection.pauseReceiving(this.#loadTimer !== undefined);
@@ -294,7 +299,7 @@ export class ClientCalls {
 
   forget(call: Call): void {
     this.#open.delete(call);
-    this.#postponed.delete(call);
+    if (this.#postponed.delete(call) && this.#postponed.size === 0) this.#resumeReceiving();
   }
 
   #watchProgress(before: number): NodeJS.Timeout {

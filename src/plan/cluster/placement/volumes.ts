@@ -59,24 +59,13 @@ export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Pr
 /** Whether a new volume of an instance has its data on another node than the other volumes. */
 function missingAt(context: PlanContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
   const { service, slot } = subject;
-  const { tables } = context.snapshot;
-  const { read_sources: read, sources = [] } = tables.volumes.get(service)?.get(String(slot))?.record ?? {};
-  const recorded = read ?? (previous ? [] : readVolumes(lastRunOf(tables, service)));
-  // An instance without data of its own may have run on another node.
-  const local = previous?.node === node ? previous : undefined;
-  const written = [...sources, ...dataVolumes(local?.run).map(({ source }) => source)];
-  // A reader that becomes a writer would split the data.
-  const readAgain = readVolumes(subject.run).filter((source) => (local ? readVolumes(local.run) : recorded).includes(source));
-  return context.sharedVolumes().missingAt(subject, node, [...written, ...readAgain]);
+  const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
+  // The record does not name volumes that were only read.
+  const run = previous ? previous.run : lastRunOf(context.snapshot.tables, service);
+  return context.sharedVolumes().missingAt(subject, node, [...sources, ...shareableVolumes(run)]);
 }
 
-/** Names and paths of the shareable volumes that an instance only reads. */
-function readVolumes(run: Run | undefined): string[] {
-  const written = new Set(dataVolumes(run).map(({ source }) => source));
-  return shareableVolumes(run).filter((source) => !written.has(source));
-}
-
-/** What a service has probably run last, for volume records of earlier versions. A first revision may never have had replicas. */
+/** What the instances of a service have run last; undefined if it had none. */
 function lastRunOf({ revisions, statuses }: ClusterTables, service: string): Run | undefined {
   const { from_revision: previous, revision, state } = statuses.get(service)?.record.rollout ?? {};
   // Without replicas, a complete rollout still names the previous revision.
@@ -123,14 +112,11 @@ function isDeleted({ nodes }: PlanContext, id: string): boolean {
   return !entry && health === 'failed';
 }
 
-/** Marks an assignment with data as recorded, and returns the writes of its volume record. A reader only updates a record of its node. */
+/** Marks an assignment as recorded, and returns the writes of its volume record. */
 export function withVolume(context: PlanContext, assignment: Assignment): { assignment: Assignment; writes: RecordWrite[] } {
   const { node_id: node, run, service, slot } = assignment;
-  if (slot === undefined) return { assignment, writes: [] };
-  const place = { service, slot, node, run };
-  if (dataVolumes(run).length > 0) return { assignment: { ...assignment, volume_recorded: true }, writes: volumeWrites(context, place) };
-  const isHome = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record.node_id === node;
-  return { assignment, writes: isHome && readVolumes(run).length > 0 ? volumeWrites(context, place) : [] };
+  if (slot === undefined || dataVolumes(run).length === 0) return { assignment, writes: [] };
+  return { assignment: { ...assignment, volume_recorded: true }, writes: volumeWrites(context, { service, slot, node, run }) };
 }
 
 function volumeWrites(
@@ -144,15 +130,13 @@ function volumeWrites(
   const standing = before?.record.node_id === node ? before.record : undefined;
   // The volumes of previous revisions still exist.
   const sources = [...new Set([...(standing?.sources ?? []), ...dataVolumes(run).map(({ source }) => source)])].slice(-mostSources);
-  const read = readVolumes(run);
-  if (standing && sameJson([standing.sources, standing.read_sources], [sources, read])) return [];
+  if (standing && sameJson(standing.sources, sources)) return [];
   const record: Volume = {
     ...standing,
     service,
     slot: String(slot),
     node_id: node,
     sources,
-    read_sources: read,
     created_at: standing?.created_at ?? timestamp(nowMs),
   };
   return [before ? replace(before, record) : { key, record, expect: 0 }];

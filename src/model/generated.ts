@@ -2587,12 +2587,6 @@ export interface Volume {
    */
   sources: string[];
   /**
-   * Names or paths of the volumes that the last instance with volumes only read there. The next instance may read them again, even if other services have data of the same name on another node.
-   *
-   * @maxItems 32
-   */
-  read_sources?: string[];
-  /**
    * RFC 3339 date and time with zone.
    */
   created_at: string;

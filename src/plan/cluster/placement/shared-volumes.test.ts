@@ -307,18 +307,6 @@ test('an instance with data continues to run if a new volume has its data elsewh
   }
 });
 
-test('volumes that a service reads beside its own data stay in use when it is scaled to 0 and back, with data of others elsewhere', () => {
-  const cluster = clusterOf(serviceWith('wiki', ['pages', 'html:ro']), serviceWith('site', ['first']));
-  const before = nodesOf(cluster, 'wiki');
-  assert.notDeepEqual(nodesOf(cluster, 'site'), before);
-  // As an earlier version placed them.
-  const volume = cluster.tables.volumes.get('site')?.get('0')?.record;
-  assert.ok(volume);
-  cluster.put('volume', { ...volume, sources: ['html'] }, 'site', '0');
-  for (const replicas of [0, 1]) apply(cluster, serviceWith('wiki', ['pages', 'html:ro'], { replicas }));
-  assert.deepEqual(nodesOf(cluster, 'wiki'), before);
-});
-
 for (const access of ['html', 'html:ro']) {
   test(`if a service with data is created again without replicas and with ${access}, it does not start beside an empty volume`, () => {
     const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('db', ['db-data']));
@@ -336,24 +324,15 @@ test('if a reader with old data on another node becomes a writer, it does not st
   assert.match(blockedOf(cluster, 'db').join(), /data on different nodes/);
 });
 
-test('a reader without data that becomes a writer moves to the data of the first writer', () => {
-  const cluster = clusterOf(serviceWith('app', ['first']), serviceWith('cron', ['html:ro']));
-  apply(cluster, serviceWith('app', ['html']));
-  assert.notDeepEqual(nodesOf(cluster, 'cron'), nodesOf(cluster, 'app'));
-  apply(cluster, serviceWith('cron', ['html']));
-  together(cluster, 'app', 'cron');
-});
-
-test('with a volume record of an earlier version, a service returns to the volumes that its last revision has read', () => {
-  const cluster = clusterOf(serviceWith('wiki', ['pages', 'html:ro']), serviceWith('site', ['first']));
-  const before = nodesOf(cluster, 'wiki');
-  for (const [service, source] of Object.entries({ wiki: 'pages', site: 'html' })) {
-    const { read_sources: _read, ...volume } = cluster.tables.volumes.get(service)?.get('0')?.record ?? assert.fail();
-    cluster.put('volume', { ...volume, sources: [source] }, service, '0');
-  }
-  for (const replicas of [0, 1]) apply(cluster, serviceWith('wiki', ['pages', 'html:ro'], { replicas }));
-  assert.deepEqual(nodesOf(cluster, 'wiki'), before);
-});
+for (const access of ['html', 'html:ro']) {
+  test(`a reader without data moves to the data of the first writer when it is updated with ${access}`, () => {
+    const cluster = clusterOf(serviceWith('app', ['first']), serviceWith('cron', ['html:ro']));
+    apply(cluster, serviceWith('app', ['html']));
+    assert.notDeepEqual(nodesOf(cluster, 'cron'), nodesOf(cluster, 'app'));
+    apply(cluster, updated(serviceWith('cron', [access])));
+    together(cluster, 'app', 'cron');
+  });
+}
 
 /** `wiki` has data and reads `html`, whose first writer starts while that node is cordoned. */
 function readerApart(wiki: Service): { cluster: ModelCluster; home: string } {
@@ -368,11 +347,15 @@ function readerApart(wiki: Service): { cluster: ModelCluster; home: string } {
 }
 
 for (const own of ['pages', 'pages:ro']) {
-  test(`if the first writer of a volume starts elsewhere, a reader with ${own} returns to its own files`, () => {
+  test(`if the first writer of a volume starts elsewhere, a reader with ${own} runs on, but no new instance starts beside the empty copy`, () => {
     const wiki = serviceWith('wiki', [own, 'html:ro']);
-    const { cluster, home } = readerApart(wiki);
-    for (const replicas of [1, 0, 1]) apply(cluster, { ...updated(wiki), replicas });
-    assert.deepEqual([nodesOf(cluster, 'wiki'), blockedOf(cluster, 'wiki')], [[home], []]);
+    const { cluster } = readerApart(wiki);
+    const before = cluster.instances('wiki');
+    apply(cluster, updated(wiki));
+    assert.deepEqual(cluster.instances('wiki'), before);
+    assert.match(blockedOf(cluster, 'wiki').join(), /data on different nodes/);
+    for (const replicas of [0, 1]) apply(cluster, { ...wiki, replicas });
+    assert.deepEqual(nodesOf(cluster, 'wiki'), []);
   });
 }
 
@@ -419,15 +402,29 @@ test('two spellings of a path are one directory', () => {
 });
 
 const names = ['app', 'cron', 'web'];
-const mountsArb = fc.uniqueArray(fc.constantFrom('x', 'y', 'x:ro', 'y:ro'), { selector: (text) => text[0] ?? '', maxLength: 2 });
+const mountsArb = fc.uniqueArray(fc.constantFrom<string>('x', 'y', 'x:ro', 'y:ro'), { selector: (text) => text[0] ?? '', maxLength: 2 });
 const changeArb = fc.record({
   service: fc.constantFrom(...names),
   volumes: fc.option(mountsArb),
-  replicas: fc.constantFrom(1, 1, 1, 0),
-  image: fc.constantFrom('x:1', 'x:2', 'broken:1'),
-  node: fc.constantFrom('a', 'b', 'c', 'd'),
-  fate: fc.constantFrom('none', 'none', 'die', 'live', 'draining', 'cordoned', 'active'),
+  replicas: fc.constantFrom<number>(1, 1, 1, 0),
+  image: fc.constantFrom<string>('x:1', 'x:2', 'broken:1'),
+  node: fc.constantFrom<string>('a', 'b', 'c', 'd'),
+  fate: fc.constantFrom<string>('none', 'none', 'die', 'live', 'draining', 'cordoned', 'active'),
 });
+
+const change = (service: string, volumes: string[] | null, image = 'x:1') => ({
+  service,
+  volumes,
+  image,
+  replicas: 1,
+  node: 'a',
+  fate: 'none',
+});
+const examples = [
+  [change('web', ['y', 'x:ro']), change('web', null), change('app', ['x']), change('web', ['y', 'x:ro'])],
+  [change('web', ['y', 'x:ro']), change('web', []), change('app', ['x']), change('web', ['y', 'x:ro'])],
+  [change('web', ['x:ro']), change('web', [], 'broken:1'), change('app', ['x']), change('web', ['x:ro', 'y'])],
+];
 
 test('after any changes of volumes, no instance starts on a node that lacks the data of one of them', () => {
   fc.assert(
@@ -435,21 +432,14 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
       const cluster = clusterOf();
       /** Nodes on which each volume was written. */
       const written = new Map<string, Set<string>>();
-      /** Service, volume and node of reads before the first write. The service may return there: an operator may have provided the files. */
-      const readFirst = new Set<string>();
       const seen = new Set<string>();
       const check = (): void => {
-        for (const { instance_id: id, node_id: node, run, service } of names.flatMap((name) => cluster.assignments(name))) {
+        for (const { instance_id: id, node_id: node, run } of names.flatMap((name) => cluster.assignments(name))) {
           if (seen.has(id)) continue;
           seen.add(id);
           for (const { read_only: isRead, source } of run?.volumes ?? []) {
             const nodes = written.get(source);
-            const mount = `${service} ${source} ${node}`;
-            if (isRead && !nodes) readFirst.add(mount);
-            assert.ok(
-              !nodes || nodes.has(node) || (isRead && readFirst.has(mount)),
-              `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`,
-            );
+            assert.ok(!nodes || nodes.has(node), `${id} starts on ${node}, but ${source} is on ${[...(nodes ?? [])].join()}`);
             if (!isRead) written.set(source, new Set([...(nodes ?? []), node]));
           }
         }
@@ -469,7 +459,7 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
         cluster.settle(200, check);
       }
     }),
-    { numRuns: 60 },
+    { numRuns: 60, examples: examples.map((changes) => [changes]) },
   );
 });
 

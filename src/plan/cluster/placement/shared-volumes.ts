@@ -100,11 +100,11 @@ export class SharedVolumes {
     return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
   }
 
-  /** Data of other services that an instance would miss on the node of its own data. `known`: volumes that it has used there. */
-  missingAt(subject: Subject, node: string, known: readonly string[]): SharedHome | undefined {
-    const kept = new Set(known.map((source) => this.#of(source)));
-    const found = this.#sharedBy(subject).flatMap((volume) => (kept.has(volume) ? [] : [volume.dataFor(subject)]));
-    const missing = found.flatMap((places) => (places.some((place) => place.node === node) ? [] : (places[0] ?? [])));
+  /** Data of other services that an instance would miss on the node of its own data. `written`: volumes that it has written there. */
+  missingAt(subject: Subject, node: string, written: readonly string[]): SharedHome | undefined {
+    const own = new Set(written.map((source) => this.#of(source)));
+    const others = this.#sharedBy(subject).filter((volume) => !own.has(volume));
+    const missing = others.flatMap((volume) => this.#missedBy(subject, volume, node) ?? []);
     return missing.length > 0 ? apartAt([{ service: subject.service, slot: subject.slot, node }, ...missing]) : undefined;
   }
 
@@ -125,16 +125,24 @@ export class SharedVolumes {
     return volume;
   }
 
-  /** The volumes that an instance may use where the previous one has. A reader that becomes a writer would split data that is elsewhere. */
+  /** The volumes that an instance may use where the previous one has: those that it has written, or whose data is not elsewhere. */
   #keptBy(subject: Subject, previous: Previous | undefined): Set<SharedVolume> {
-    const writes = (run: Subject['run'], volume: SharedVolume): boolean =>
-      dataVolumes(run).some(({ source }) => this.#of(source) === volume);
-    const splits = (volume: SharedVolume): boolean => {
-      const places = writes(subject.run, volume) && !writes(previous?.run, volume) ? volume.dataFor(subject) : [];
-      return places.length > 0 && places.every(({ node }) => node !== previous?.node);
-    };
-    const used = shareableVolumes(previous?.run).map((source) => this.#of(source));
-    return new Set(used.filter((volume) => !splits(volume)));
+    if (!previous) return new Set();
+    const isKept = (volume: SharedVolume): boolean =>
+      this.#writes(previous.run, volume) || this.#missedBy(subject, volume, previous.node) === undefined;
+    const used = shareableVolumes(previous.run).map((source) => this.#of(source));
+    return new Set(used.filter(isKept));
+  }
+
+  /** Data on another node that an instance would miss on this one. A reader may use the data of any slot. */
+  #missedBy(subject: Subject, volume: SharedVolume, node: string): Place | undefined {
+    const places = volume.dataFor(subject);
+    const usable = this.#writes(subject.run, volume) ? places : volume.data;
+    return usable.some((place) => place.node === node) ? undefined : places[0];
+  }
+
+  #writes(run: Subject['run'], volume: SharedVolume): boolean {
+    return dataVolumes(run).some(({ source }) => this.#of(source) === volume);
   }
 
   #sharedBy({ run, service }: Subject): SharedVolume[] {

@@ -60,17 +60,9 @@ export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Pr
 function missingAt(context: PlanContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
   const { service, slot } = subject;
   const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
-  // The record does not name volumes that were only read.
-  const run = previous ? previous.run : lastRunOf(context.snapshot.tables, service);
-  return context.sharedVolumes().missingAt(subject, node, [...sources, ...shareableVolumes(run)]);
-}
-
-/** What the instances of a service have run last; undefined if it had none. */
-function lastRunOf({ revisions, statuses }: ClusterTables, service: string): Run | undefined {
-  const { from_revision: previous, revision, state } = statuses.get(service)?.record.rollout ?? {};
-  // Without replicas, a complete rollout still names the previous revision.
-  const last = state === 'complete' && previous === undefined ? revision : previous;
-  return revisions.get(service)?.get(last ?? '')?.record.spec.run;
+  // An instance without data of its own may have run on another node.
+  const written = dataVolumes(previous?.node === node ? previous.run : undefined).map(({ source }) => source);
+  return context.sharedVolumes().missingAt(subject, node, [...sources, ...written]);
 }
 
 /** The same for an instance that keeps no data of its own. */

@@ -19,7 +19,7 @@ async function sessionIn(bed: Bed): Promise<Session> {
     key: 'liveness',
     nodeKey: 'node',
     identity,
-    ttlS: 5,
+    ttlS: 300,
     kept: { files, path: '/lease' },
     ofOurStore: () => meta,
     onChange: () => undefined,
@@ -38,6 +38,18 @@ test('an agent without a Node record writes no liveness key', () =>
     await clock.until(() => session.guard() !== undefined, 5000, 'the session');
     await session.close({ revoke: true });
     assert.equal(await bed.read('liveness'), undefined);
+  }));
+
+test('if the store refuses its lease, an agent begins a new session before its next renewal is due', () =>
+  withBed(async (bed) => {
+    const { clock, hand: store } = bed;
+    await bed.put('node', {});
+    const session = await sessionIn(bed);
+    await clock.until(() => session.guard() !== undefined, 5000, 'the session');
+    await store.leaseRevoke((await store.get('liveness')).kv?.lease ?? '');
+    session.recheck();
+    await clock.until(() => session.guard() !== undefined, 5000, 'the next session');
+    await session.close({ revoke: true });
   }));
 
 test('a claim whose answer was lost is not written again', () =>

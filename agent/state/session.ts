@@ -145,7 +145,8 @@ class AgentSession implements Session {
           return;
         }
         // The next lease starts this again.
-        if (error.code !== 'lease_lost') log.warn({ err: error }, 'could not start the session; the agent retries');
+        if (error.code === 'lease_lost') this.#holder.check();
+        else log.warn({ err: error }, 'could not start the session; the agent retries');
       }
       await clock.sleep(retryMs, this.#closed.signal).catch(() => undefined);
     }

@@ -95,6 +95,17 @@ test('a deposed leader that has not noticed yet writes nothing', async () => {
   await close();
 });
 
+test('a leader whose lease was revoked leads again before its next renewal is due', async () => {
+  const { clock, server, leaders, theLeader, close } = setUp(1);
+  await clock.until(() => leaders().length === 1, 5_000, 'a leader');
+  const { election } = theLeader();
+  const term = election.leadership()?.term ?? 0;
+  const operator = server.client('operator');
+  await operator.leaseRevoke((await operator.get(key)).kv?.lease ?? '');
+  await clock.until(() => (election.leadership()?.term ?? 0) > term, 1_500, 'the new term');
+  await close();
+});
+
 test('a lost response during the election neither blocks it nor elects two leaders', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);

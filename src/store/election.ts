@@ -106,6 +106,7 @@ class Candidate implements Election {
       } catch (thrown) {
         const error = asPhotonError(thrown);
         if (this.#closed.signal.aborted) return;
+        if (error.code === 'lease_lost') this.#lease.check();
         log.warn({ code: error.code, key: this.#options.key }, `could not take part in the election: ${error.explain()}`);
         await clock.sleep(jittered(random, retryMs, 0.5), this.#closed.signal);
       }

@@ -25,6 +25,8 @@ export interface LeaseHolder {
   current(): string | undefined;
   /** Monotonic time until which the lease lives without another renewal; -Infinity without a lease. */
   aliveUntil(): number;
+  /** Renews the lease now. Call it if the store has refused the lease: the next renewal may be minutes away. */
+  check(): void;
   /** Stops the renewal; revokes the lease only if asked. */
   close(options: { revoke: boolean }): Promise<void>;
 }
@@ -42,6 +44,8 @@ class Holder implements LeaseHolder {
   readonly #closed = new AbortController();
   #current: string | undefined;
   #aliveUntil = Number.NEGATIVE_INFINITY;
+  /** Ends the pause before the next renewal. */
+  #pause = new AbortController();
 
   constructor(store: Store, options: LeaseOptions) {
     this.#store = store;
@@ -57,9 +61,14 @@ class Holder implements LeaseHolder {
     return this.#aliveUntil;
   }
 
+  check(): void {
+    this.#pause.abort();
+  }
+
   async close({ revoke }: { revoke: boolean }): Promise<void> {
     // Does not wait for a running call, as the store may be unreachable; its result is ignored.
     this.#closed.abort();
+    this.#pause.abort();
     const lease = this.#current;
     this.#current = undefined;
     this.#aliveUntil = Number.NEGATIVE_INFINITY;
@@ -119,8 +128,11 @@ class Holder implements LeaseHolder {
   /** Resolves when the store reports that the lease is gone. */
   async #keepAlive(lease: string): Promise<void> {
     const { clock, random, ttlS } = this.#options;
-    do await clock.sleep(jittered(random, ttlS * 1000 * keepAliveShare, 0.1), this.#closed.signal);
-    while (await this.#renew(lease));
+    do {
+      this.#closed.signal.throwIfAborted();
+      this.#pause = new AbortController();
+      await clock.sleep(jittered(random, ttlS * 1000 * keepAliveShare, 0.1), this.#pause.signal).catch(() => undefined);
+    } while (await this.#renew(lease));
   }
 
   async #renew(lease: string): Promise<boolean> {

@@ -29,7 +29,8 @@ export interface StoreOptions {
   /** No retry starts after this, whatever a call allows, so that a caller with a short deadline gets the cause instead of a timeout. */
   retryTimeoutMs?: number;
   /**
-   * onSilence is called once if calls were made for `silentMs` and none succeeded, with the last error; onAnswer when one succeeds again.
+   * onSilence is called once if calls or watches were tried for `silentMs` and none succeeded, with the last error; onAnswer when one
+   * succeeds again.
    */
   contact?: { silentMs: number; onSilence: (failure: PhotonError | undefined) => void; onAnswer: () => void; onClose?: () => void };
 }

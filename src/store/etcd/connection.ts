@@ -88,13 +88,24 @@ export class EtcdConnection {
     }
   }
 
-  /** The client to open a stream with, and a function to report its failure. */
-  stream(): { client: Etcd3; endpoint: string; failed(): void } {
+  /** The client to open a stream with, and functions to report its state: an idle program has only streams to notice an outage. */
+  stream(): { client: Etcd3; endpoint: string; opened(): void; failed(): void; unreachable(error: PhotonError): void } {
     this.#checkOpen();
     this.#renew();
     const at = this.#at;
     const { client, endpoint } = this.#clientAt(at);
-    return { client, endpoint, failed: () => this.#switchEndpoint(at) };
+    return {
+      client,
+      endpoint,
+      opened: () => {
+        if (this.#failure?.code !== 'store_denied') this.#answered();
+      },
+      failed: () => this.#switchEndpoint(at),
+      unreachable: (error) => {
+        this.#failure = this.#withAdvice(error);
+        this.#asked();
+      },
+    };
   }
 
   close(): void {

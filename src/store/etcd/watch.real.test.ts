@@ -99,3 +99,19 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
       assert.deepEqual([heard.keys, heard.ends], [[], []]);
     }));
 });
+
+test('a client with only watches reports an unreachable store, and its return', async (t) => {
+  const proxy = await startFaultyProxy(etcd.endpoints[0] ?? '');
+  let isSilent = false;
+  const contact = { silentMs: 1, onSilence: () => void (isSilent = true), onAnswer: () => void (isSilent = false) };
+  const store = openEtcd({ endpoints: [proxy.endpoint], contact });
+  t.after(() => Promise.all([store.close(), proxy.close()]));
+  await standing(store, 'alone/');
+  proxy.refuse(true);
+  await waitFor('the report of the outage', () => isSilent);
+  proxy.refuse(false);
+  await waitFor('the report of the return', () => {
+    store.watch('alone/', 1, { onEvents: () => undefined, onEnd: () => undefined });
+    return !isSilent;
+  });
+});

@@ -93,6 +93,7 @@ export class EtcdWatch {
   }
 
   #created(revision: number): void {
+    this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay silent for long.
     this.#probe().then(
@@ -139,6 +140,7 @@ export class EtcdWatch {
   #fail(thrown: unknown): void {
     const error: PhotonError = this.#connection.closed.aborted ? asPhotonError(thrown) : storeError(thrown, 'watch', this.#prefix);
     this.#source.failed();
+    if (!this.#over && error.code === 'store_unreachable') this.#source.unreachable(error);
     this.#end(error.code === 'store_denied' ? 'denied' : error.code === 'store_compacted' ? 'compacted' : 'lost', error.message);
   }
 

@@ -1,7 +1,7 @@
 // The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node.
 // Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running until Ctrl-C.
 import { join } from 'node:path';
-import { type Cluster, type InstanceView, instancesOf, run, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
 import { labelledContainers } from '#e2e/harness/containers.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
@@ -20,12 +20,14 @@ import {
   scaleAndUpdate,
   showCall,
   type Stage,
-  timings,
   untilInterrupted,
 } from './steps.ts';
+import { type Instance, instances, readyInstances } from '#e2e/scenarios/support.ts';
 
 const project = join(import.meta.dirname, '../..');
 const publicHost = 'api.demo.example';
+/** A person who kills a program of the running cluster should see the effect soon. */
+const timings = process.stdout.isTTY ? { lease_s: 5, node_grace_s: 5, heartbeat_s: 10 } : {};
 
 /** Sends a request from outside, through Caddy and the mesh. */
 async function callThroughCaddy(cluster: Cluster, path: string): Promise<Answer> {
@@ -34,8 +36,6 @@ async function callThroughCaddy(cluster: Cluster, path: string): Promise<Answer>
   const out = await run('curl', [
     '-sS',
     '--fail-with-body',
-    '-m',
-    '10',
     '-H',
     `Host: ${publicHost}`,
     `http://${ingress.ip}:${ingress.ingressPort}${path}`,
@@ -44,8 +44,7 @@ async function callThroughCaddy(cluster: Cluster, path: string): Promise<Answer>
   return JSON.parse(out.stdout) as Answer;
 }
 
-const addressOf = (cluster: Cluster, { node_id: nodeId }: InstanceView) =>
-  cluster.agents.find((agent) => agent.nodeId === nodeId)?.ip ?? '';
+const addressOf = (cluster: Cluster, { node_id: nodeId }: Instance) => cluster.agents.find((agent) => agent.nodeId === nodeId)?.ip ?? '';
 
 async function showMachines(cluster: Cluster): Promise<void> {
   heading('Three machines joined, each with the command that photoncloud-ctl node token create printed');
@@ -64,22 +63,19 @@ async function loseNode(cluster: Cluster): Promise<void> {
   if (!victim) throw new Error('no node-3');
   await cluster.killNode(victim.nodeId);
   say(`   ${victim.nodeId} is down: its agent, sidecar and containers were killed`);
-  await waitFor(
-    'the instances to move from node-3',
-    async () => {
-      const all = await instancesOf(cluster);
-      const ready = all.filter((i) => i.service === 'creditservice' && i.state === 'ready');
-      return all.every((i) => i.node_id !== victim.nodeId) && ready.length === 3;
-    },
-    90_000,
-  );
+  await cluster.failNodes(victim.nodeId);
+  await waitFor('the instances to move from node-3', async () => {
+    const all = await instances(cluster);
+    const ready = all.filter((i) => i.service === 'creditservice' && i.state === 'ready');
+    return all.every((i) => i.node_id !== victim.nodeId) && ready.length === 3;
+  });
   check(
     (await callThroughCaddy(cluster, '/call')).upstream?.service === 'creditservice',
     'three instances run on the other nodes, and calls succeed',
   );
   victim.start();
   await waitFor('node-3 to be active again', async () => (await readRecord(cluster, 'nodes/node-3'))?.['state'] === 'active');
-  await waitReady(cluster, 'creditservice', 3);
+  await readyInstances(cluster, 'creditservice', 3);
   check(true, 'after the node returned there are still exactly three instances');
   say(await must(cluster, ['status']));
 }
@@ -87,7 +83,7 @@ async function loseNode(cluster: Cluster): Promise<void> {
 async function removeService(cluster: Cluster): Promise<void> {
   heading('Delete a service: first its route, then its instances');
   await must(cluster, ['delete', 'service', 'apigateway', '--wait']);
-  check((await instancesOf(cluster, 'apigateway')).length === 0, 'no instance is left');
+  check((await instances(cluster, 'apigateway')).length === 0, 'no instance is left');
   const ingress = cluster.agents[0];
   const out = await run('curl', [
     '-s',

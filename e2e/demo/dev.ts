@@ -3,10 +3,10 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { instancesOf, run, waitReady } from '#e2e/harness/cluster.ts';
+import { run } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
 import {
   allowCalls,
   type Answer,
@@ -20,6 +20,7 @@ import {
   type Stage,
   untilInterrupted,
 } from './steps.ts';
+import { instances, readyInstances } from '#e2e/scenarios/support.ts';
 
 const project = join(import.meta.dirname, '../..');
 const host = '127.0.0.1';
@@ -55,7 +56,7 @@ async function startDev(dir: string): Promise<Running> {
 }
 
 function stageOf(dir: string, endpoint: string): Stage {
-  const env = { PHOTONCLOUD_CONFIG: join(dir, 'config.toml') };
+  const env = { PHOTONCLOUD_CONFIG: join(dir, 'config.toml'), PHOTONCLOUD_TIMEOUT: '300s' };
   const cluster: Stage['cluster'] = {
     clusterId: /^cluster_id = "(.+)"$/m.exec(readFileSync(env.PHOTONCLOUD_CONFIG, 'utf8'))?.[1] ?? '',
     endpoints: [endpoint],
@@ -67,8 +68,8 @@ function stageOf(dir: string, endpoint: string): Stage {
     },
   };
   const call = async (path: string): Promise<Answer> => {
-    const [instance] = await instancesOf(cluster, 'apigateway');
-    const answer = await fetch(`http://${host}:${instance?.port}${path}`, { signal: AbortSignal.timeout(10_000) });
+    const [instance] = await instances(cluster, 'apigateway');
+    const answer = await fetch(`http://${host}:${instance?.port}${path}`, { signal: AbortSignal.timeout(patienceMs) });
     if (!answer.ok) throw new Error(`${answer.status}: ${await answer.text()}`);
     return (await answer.json()) as Answer;
   };
@@ -77,7 +78,7 @@ function stageOf(dir: string, endpoint: string): Stage {
 
 async function killApp(dir: string, { cluster, call }: Stage): Promise<void> {
   heading('An app dies: the agent restarts it');
-  const [victim] = await waitReady(cluster, 'iam', 1);
+  const [victim] = await readyInstances(cluster, 'iam', 1);
   const [pid] = processesNaming(`${dir}/node/processes/app-${victim?.instance_id}`);
   if (pid === undefined) throw new Error('iam is not running');
   process.kill(pid, 'SIGKILL');
@@ -110,7 +111,7 @@ async function show(dir: string, stage: Stage): Promise<void> {
   }
   heading('Delete a service');
   await must(cluster, ['delete', 'service', 'apigateway', '--wait']);
-  check((await instancesOf(cluster, 'apigateway')).length === 0, 'no instance is left');
+  check((await instances(cluster, 'apigateway')).length === 0, 'no instance is left');
 }
 
 async function main(): Promise<number> {

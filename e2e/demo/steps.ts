@@ -4,12 +4,12 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAllDocuments, stringify } from 'yaml';
-import { type Cluster, type InstanceView, instancesOf, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster } from '#e2e/harness/cluster.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { type Instance, instances, readyInstances } from '#e2e/scenarios/support.ts';
 
 const examples = join(import.meta.dirname, '../../examples');
-export const timings = { lease_s: 5, node_grace_s: 5, heartbeat_s: 10 };
 
 /** The cluster that a demo runs on. */
 export interface Stage {
@@ -17,7 +17,7 @@ export interface Stage {
   driver: 'docker' | 'process';
   /** Sends a request to apigateway from outside. */
   call: (path: string) => Promise<Answer>;
-  addressOf: (instance: InstanceView) => string;
+  addressOf: (instance: Instance) => string;
 }
 
 export interface Answer {
@@ -72,7 +72,7 @@ function plainRequest(address: string, port: number): Promise<string | undefined
   return new Promise((resolve, reject) => {
     const socket = connect({ host: address, port });
     let text = '';
-    socket.setEncoding('utf8').setTimeout(5_000, () => socket.destroy(new Error('no answer within 5 s')));
+    socket.setEncoding('utf8').setTimeout(patienceMs, () => socket.destroy(new Error('the mesh port did not answer')));
     socket.on('data', (chunk: string) => (text += chunk));
     socket.on('error', (error: NodeJS.ErrnoException) => (error.code === 'ECONNRESET' ? resolve(undefined) : reject(error)));
     socket.on('close', () => resolve(text === '' ? undefined : text.split('\r\n')[0]));
@@ -84,7 +84,7 @@ export async function deploy({ cluster, driver }: Stage): Promise<void> {
   heading('Apply services');
   say(await must(cluster, ['apply', '-f', '-', '--wait=120s'], manifests(driver)));
   say(await must(cluster, ['status']));
-  check((await waitReady(cluster, 'creditservice', 3)).length === 3, 'creditservice has three ready instances');
+  check((await readyInstances(cluster, 'creditservice', 3)).length === 3, 'creditservice has three ready instances');
 }
 
 export async function showCall({ cluster, call }: Stage): Promise<void> {
@@ -100,7 +100,7 @@ export async function showCall({ cluster, call }: Stage): Promise<void> {
 
 export async function allowCalls({ cluster, call, addressOf }: Stage): Promise<void> {
   heading('A service may call another one only if a policy allows it');
-  const [instance] = await instancesOf(cluster, 'creditservice');
+  const [instance] = await instances(cluster, 'creditservice');
   if (!instance?.mesh_port) throw new Error('creditservice has no mesh port');
   check((await plainRequest(addressOf(instance), instance.mesh_port)) === undefined, 'a caller without a certificate is refused');
   const refusal = await waitFor('a refused call', () =>
@@ -120,7 +120,7 @@ export async function scaleAndUpdate({ cluster, driver, call }: Stage): Promise<
   const service = await cluster.ctlJson<Record<string, unknown>>(['get', 'service', 'creditservice']);
   const scaledUp = { kind: 'Service', ...service, replicas: 5 };
   say(await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify(scaledUp)));
-  check((await waitReady(cluster, 'creditservice', 5)).length === 5, 'creditservice has five ready instances');
+  check((await readyInstances(cluster, 'creditservice', 5)).length === 5, 'creditservice has five ready instances');
   const previous = service['run'] as Record<string, unknown>;
   const next =
     driver === 'docker'
@@ -135,7 +135,7 @@ export async function scaleAndUpdate({ cluster, driver, call }: Stage): Promise<
     ),
   );
   say(await must(cluster, ['apply', '-f', '-', '--wait=180s'], JSON.stringify(updated)));
-  await waitReady(cluster, 'creditservice', 5);
+  await readyInstances(cluster, 'creditservice', 5);
   const answers = await Promise.all(Array.from({ length: 10 }, () => call('/call')));
   check(
     answers.every((answer) => answer.upstream?.version === '2'),

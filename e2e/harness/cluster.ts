@@ -1,18 +1,22 @@
 // A whole cluster on this machine: a real etcd, controllers, and agents on 127.0.0.11 and up, each in its own process.
 // Guarantees: all files are in one scratch directory, and all processes end with it; the cluster id is random, so that two clusters on one
-// Docker engine never touch each other's containers.
+// Docker engine never touch each other's containers. By default no lease expires, however busy the machine is: tests revoke leases.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodePolicy } from '#model/generated.ts';
+import { type Timings, timingsOf } from '#model/defaults.ts';
+import type { ClusterMeta, NodePolicy } from '#model/generated.ts';
 import { noteContainers, removeLabelled } from './containers.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { DockerEngineHandle } from './servers/dockerd.ts';
 import { type RunningEtcd, startStore } from './servers/etcd.ts';
 import { commandOf } from './programs.ts';
-import { type Identity, readStore } from './records.ts';
+import { type Identity, readRecord, readStore, revokeLease, type Stored } from './records.ts';
 import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
+
+/** The longest lease that a controller accepts. */
+const longLeaseS = 300;
 
 export interface ClusterOptions {
   name: string;
@@ -22,7 +26,8 @@ export interface ClusterOptions {
   controllers?: number;
   docker?: ClusterDocker;
   environment?: 'dev' | 'stg' | 'prod' | 'test';
-  timings?: { lease_s: number; node_grace_s: number; heartbeat_s: number };
+  /** `lease_s` is also the lease of the leading controller; default `longLeaseS`. */
+  timings?: Partial<Timings>;
   caddy?: boolean;
   /** Endpoints of a store that the caller starts and stops; default: the cluster starts its own. */
   endpoints?: readonly string[];
@@ -75,6 +80,8 @@ export interface ControllerHandle {
   program: Program;
   /** Starts the controller again. `args` override its usual arguments. */
   start(args?: readonly string[]): void;
+  /** Sends SIGKILL. If the controller was the leader, revokes its lease. */
+  kill(): Promise<void>;
 }
 
 export interface Cluster {
@@ -83,7 +90,7 @@ export interface Cluster {
   scratch: Scratch;
   endpoints: readonly string[];
   /** The operator's certificate, if the store requires one. */
-  identity?: Identity;
+  readonly identity: Identity | undefined;
   /** The cluster's own store; throws if the caller has provided endpoints. */
   readonly etcd: RunningEtcd;
   controllers: ControllerHandle[];
@@ -97,6 +104,10 @@ export interface Cluster {
   joinArgs(...flags: string[]): Promise<string[]>;
   /** Kills the agent, the sidecar, Caddy and all apps of a node, like a power cut. */
   killNode(nodeId: string): Promise<void>;
+  /** Changes timings of the cluster. A running agent keeps the duration of its lease. */
+  setTimings(timings: Partial<Timings>): Promise<void>;
+  /** Revokes the leases of nodes whose agents are dead or cut off, and waits until the nodes count as failed. */
+  failNodes(...nodeIds: string[]): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -118,6 +129,13 @@ export function run(
     child.stdin.end(options.input ?? '');
   });
 }
+
+/** The environment of photoncloud-ctl for the cluster in this directory. */
+export const ctlEnvironment = (dir: string) => ({
+  PHOTONCLOUD_CONFIG: join(dir, 'ctl.toml'),
+  PHOTONCLOUD_TIMEOUT: `${patienceMs / 1000}s`,
+  XDG_STATE_HOME: join(dir, 'state'),
+});
 
 async function runCtl(args: readonly string[], { env, input }: { env: Record<string, string>; input?: string }): Promise<Output> {
   const { printed, ended } = runHere(args, {
@@ -157,7 +175,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   if (etcd) scratch.onClose(() => etcd.stop());
   const endpoints = options.endpoints ?? etcd?.endpoints ?? [];
   const caDir = join(scratch.dir, 'ca');
-  const env = { PHOTONCLOUD_CONFIG: join(scratch.dir, 'ctl.toml'), XDG_STATE_HOME: join(scratch.dir, 'state') };
+  const env = ctlEnvironment(scratch.dir);
   writeFileSync(env.PHOTONCLOUD_CONFIG, toml({ cluster: { cluster_id: clusterId, endpoints } }));
   const ctl = (args: string[], input?: string) => runCtl(args, { env, ...(input === undefined ? {} : { input }) });
   const files = join(scratch.dir, 'etcd-tls');
@@ -168,13 +186,16 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
     made = await init();
   }
   if (made.code !== 0) throw new Error(`init failed: ${made.stdout}${made.stderr}`);
-  if (options.timings) {
-    const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout);
-    const put = await ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, timings: options.timings }));
-    if (put.code !== 0) throw new Error(`timings: ${put.stderr}`);
-  }
+  await setTimings(ctl, { lease_s: longLeaseS, ...options.timings });
 
-  const parts: Parts = { scratch, options, clusterId, environment, endpoints, caDir };
+  const stored: Stored = {
+    clusterId,
+    endpoints,
+    get identity() {
+      return existsSync(join(scratch.dir, `${clusterId}.crt`)) ? identityIn(scratch.dir, clusterId) : undefined;
+    },
+  };
+  const parts: Parts = { scratch, options, clusterId, environment, endpoints, caDir, stored };
   const controllers: ControllerHandle[] = [];
   for (let at = 0; at < (options.controllers ?? 1); at++) controllers.push(await controllerOf(parts, at));
   if (options.docker) noteContainers(scratch.dir, options.docker.socketPath, `photoncloud.cluster=${clusterId}`);
@@ -189,7 +210,9 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
     dir: scratch.dir,
     scratch,
     endpoints,
-    ...(options.startSecured && { identity: identityIn(scratch.dir, clusterId) }),
+    get identity() {
+      return stored.identity;
+    },
     get etcd() {
       if (!etcd) throw new Error('this cluster uses an existing store, which it can not stop or restart');
       return etcd;
@@ -209,8 +232,25 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
       }),
     joinArgs: (...flags) => joinArgsOf(ctl, controllers, flags),
     killNode: (nodeId) => killNode(parts, agents, nodeId),
+    setTimings: (timings) => setTimings(ctl, timings),
+    failNodes: (...nodeIds) => failNodes(stored, ctl, nodeIds),
     stop: () => scratch.close(),
   };
+}
+
+async function setTimings(ctl: Cluster['ctl'], timings: Partial<Timings>): Promise<void> {
+  const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout);
+  const put = await ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, timings: { ...meta.timings, ...timings } }));
+  if (put.code !== 0) throw new Error(`could not set the timings: ${put.stderr}`);
+}
+
+async function failNodes(stored: Stored, ctl: Cluster['ctl'], nodeIds: readonly string[]): Promise<void> {
+  const before = timingsOf(await readRecord<ClusterMeta>(stored, 'meta'));
+  for (const id of nodeIds) await revokeLease(stored, `liveness/${id}`);
+  // For twice `lease_s` after its election, a leader regards no node as lost. The other nodes keep their long leases.
+  await setTimings(ctl, { lease_s: 2, node_grace_s: 0 });
+  for (const id of nodeIds) await waitFor(`${id} to fail`, async () => (await readRecord(stored, `nodes/${id}`))?.['state'] === 'failed');
+  await setTimings(ctl, before);
 }
 
 /** The operator's certificate, next to ctl's configuration. */
@@ -226,6 +266,7 @@ interface Parts {
   environment: string;
   endpoints: readonly string[];
   caDir: string;
+  stored: Stored;
 }
 
 async function controllerOf(parts: Parts, at: number): Promise<ControllerHandle> {
@@ -241,7 +282,7 @@ async function controllerOf(parts: Parts, at: number): Promise<ControllerHandle>
   args.push('--state-dir', stateDir);
   const config = join(scratch.dir, `${name}.toml`);
   const leaves = options.leafS === undefined ? {} : { api: { leaf_days: options.leafS / 86_400 } };
-  writeFileSync(config, toml({ election: { lease_s: options.timings?.lease_s ?? 15 }, ...leaves }));
+  writeFileSync(config, toml({ election: { lease_s: options.timings?.lease_s ?? longLeaseS }, ...leaves }));
   args.push('--config', config, '--api-listen', `${address}:${api}`, '--health-listen', `127.0.0.1:${health}`, '--log-level', 'debug');
   const begin = (more: readonly string[] = []) =>
     startProgram(scratch, { name, command, args: [...args, ...more], logFile: join(scratch.dir, `${name}.log`) });
@@ -252,8 +293,19 @@ async function controllerOf(parts: Parts, at: number): Promise<ControllerHandle>
     start: (more) => {
       handle.program = begin(more);
     },
+    kill: async () => {
+      await handle.program.stop('SIGKILL');
+      if (await leads(parts.stored, handle)) await revokeLease(parts.stored, leaderPath);
+    },
   };
   return handle;
+}
+
+const leaderPath = 'controller/leader';
+
+/** Whether the store names this controller as the leader. */
+export async function leads(cluster: Stored, { program }: ControllerHandle): Promise<boolean> {
+  return (await readStore(cluster, leaderPath)).records.get(leaderPath)?.endsWith(`:${program.pid}`) ?? false;
 }
 
 async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): Promise<AgentHandle> {
@@ -326,20 +378,6 @@ async function hasJoined({ nodeId, dataDir, program }: AgentHandle): Promise<voi
   await Promise.race([waitFor(`${nodeId} to join`, look), ended]);
 }
 
-/** Starts a second agent with the node id and configuration of a running one, but with another data directory. */
-export async function startSecondAgent(cluster: Cluster, agent: AgentHandle): Promise<Program> {
-  const name = `second-${agent.nodeId}`;
-  const dataDir = join(cluster.dir, name);
-  mkdirSync(dataDir, { mode: 0o755 });
-  const config = join(cluster.dir, `${name}.toml`);
-  const health = await freePort();
-  const former = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8');
-  const own = former.replaceAll(agent.dataDir, dataDir).replace(new URL(agent.healthUrl).host, `127.0.0.1:${health}`);
-  writeFileSync(config, own.replaceAll(`${agent.ip}:${agent.ingressPort}`, `${agent.ip}:${await freePort(agent.ip)}`));
-  const [command, ...first] = commandOf('agent');
-  return startProgram(cluster.scratch, { name, command, args: [...first, '--config', config], logFile: join(cluster.dir, `${name}.log`) });
-}
-
 async function killNode(parts: Parts, agents: AgentHandle[], nodeId: string): Promise<void> {
   const agent = agents.find((a) => a.nodeId === nodeId);
   if (!agent) throw new Error(`no agent ${nodeId}`);
@@ -354,49 +392,6 @@ async function killNode(parts: Parts, agents: AgentHandle[], nodeId: string): Pr
   }
   const { docker } = parts.options;
   if (docker) await removeLabelled(docker.socketPath, `photoncloud.cluster=${parts.clusterId}`, `photoncloud.node=${nodeId}`);
-}
-
-export interface InstanceView {
-  instance_id: string;
-  service: string;
-  node_id: string;
-  port: number;
-  mesh_port?: number;
-  state: string;
-  desired?: string;
-  slot?: number;
-  revision?: string;
-  reason?: string;
-  restarts?: number;
-  container_id?: string;
-}
-
-/** A cluster whose store the tests can read. */
-type Stored = Pick<Cluster, 'clusterId' | 'endpoints' | 'identity'>;
-
-export async function instancesOf(cluster: Stored, service?: string): Promise<InstanceView[]> {
-  const { records } = await readStore(cluster, service === undefined ? 'instances/' : `instances/${service}/`);
-  return [...records.values()].map((text) => JSON.parse(text) as InstanceView);
-}
-
-/** Waits until a service has exactly `count` instances, all ready and with the desired state `running`. */
-export async function waitReady(cluster: Stored, service: string, count: number, timeoutMs = patienceMs): Promise<InstanceView[]> {
-  let seen: InstanceView[] = [];
-  try {
-    return await waitFor(
-      `${count} ready instances of ${service}`,
-      async () => {
-        seen = await instancesOf(cluster, service);
-        const ready = seen.filter((i) => i.state === 'ready' && (i.desired ?? 'running') === 'running');
-        return ready.length === count && seen.length === count ? ready : undefined;
-      },
-      timeoutMs,
-    );
-  } catch (error) {
-    throw new Error(`${error instanceof Error ? error.message : String(error)}; instances: ${JSON.stringify(seen, null, 1)}`, {
-      cause: error,
-    });
-  }
 }
 
 /** The JSON lines of a program's log, parsed. */

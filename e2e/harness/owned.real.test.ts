@@ -10,8 +10,6 @@ import { type DockerEngineHandle, ensureDocker } from './servers/dockerd.ts';
 import { waitFor } from './scratch.ts';
 
 const image = 'localhost/empty:1';
-/** For a busy machine; usually one second is enough. */
-const endWithinMs = 120_000;
 let engine: DockerEngineHandle;
 
 before(async () => {
@@ -72,14 +70,14 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL'] as const) {
     const other = await startRun();
     const run = await startRun();
     await run.end(signal);
-    await waitFor('its end', async () => !(await run.isLeft()), endWithinMs);
+    await waitFor('its end', async () => !(await run.isLeft()));
     assert.ok(
       other.started.paths.every((path) => existsSync(path)),
       'another run is left alone',
     );
     assert.ok(other.started.pids.every((pid) => kernelProcess(pid)));
     await other.end(signal);
-    await waitFor('the end of the other one', async () => !(await other.isLeft()), endWithinMs);
+    await waitFor('the end of the other one', async () => !(await other.isLeft()));
   });
 }
 
@@ -93,5 +91,5 @@ test('if a test run and its guard are killed, the next run removes everything th
   const next = await startRun();
   assert.equal(await former.isLeft(), false);
   await next.end('SIGTERM');
-  await waitFor('its end', async () => !(await next.isLeft()), endWithinMs);
+  await waitFor('its end', async () => !(await next.isLeft()));
 });

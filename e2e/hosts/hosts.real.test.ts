@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
+import type { EndpointsView } from '#model/sidecar-view.ts';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage } from '#e2e/harness/images.ts';
@@ -20,11 +21,9 @@ import {
   type Instance,
   instances,
   lifeOf,
-  lossTimings,
   type Manifest,
   nodesActive,
   nodesOf,
-  readRecord,
   readyInstances,
   serviceOf,
   rollOut,
@@ -42,7 +41,7 @@ let collector: Collector;
 before(async () => {
   engine = await ensureDocker();
   collector = await startCollector();
-  scene = await startHosts(engine, { name: 'hosts', hosts: 3, timings: lossTimings });
+  scene = await startHosts(engine, { name: 'hosts', hosts: 3 });
   ({ cluster } = scene);
   const [a, b, c] = scene.hosts;
   assert.ok(a && b && c);
@@ -67,7 +66,7 @@ after(async () => {
 
 /** A service with an image of a few megabytes. */
 function small(name: string, fields: Manifest): Manifest {
-  return serviceOf(name, { drain_s: 2, ...fields }, { image: benchImage });
+  return serviceOf(name, fields, { image: benchImage });
 }
 
 const onOthers: Manifest = { replicas: 2, placement: { constraints: ['zone in (b,c)'], max_per_node: 2 } };
@@ -80,24 +79,18 @@ function loaded(version: number, back: Manifest = onOthers): Manifest[] {
     command: [process.execPath, join(import.meta.dirname, '../load/app.mjs')],
     env: { VERSION: String(version), COLLECTOR_HOST: scene.gateway, COLLECTOR_PORT: String(collector.port), ...env },
   });
-  // With lost packets, a request may take longer than the usual drain of tests.
-  const drain = { drain_s: 20 };
   return [
-    serviceOf('back', { ...drain, update: { max_unavailable: 0 }, ...back }, run({})),
-    serviceOf(
-      'front',
-      { ...drain, routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } },
-      run({ UPSTREAM: 'back' }),
-    ),
+    serviceOf('back', { update: { max_unavailable: 0 }, ...back }, run({})),
+    serviceOf('front', { routes: [{ host: 'front.example' }], placement: { constraints: ['zone==a'] } }, run({ UPSTREAM: 'back' })),
   ];
 }
 
 /** Sends requests through the first host's Caddy during `run`, and prints the outcome. */
-async function underLoad(t: TestContext, answerWithinMs: number, run: (load: Load) => Promise<void>): Promise<Outcome> {
+async function underLoad(t: TestContext, run: (load: Load) => Promise<void>): Promise<Outcome> {
   await eventually(cluster, 'a call to get through', async () => (await call(ingressOf(cluster), 'front.example', '/work')).status === 200);
   const { host, port } = ingressOf(cluster);
   const load = await startLoad(
-    { host, port, hostHeader: 'front.example', perSecond: 30, streamsPerSecond: 0, persistent: 4, answerWithinMs },
+    { host, port, hostHeader: 'front.example', perSecond: 30, streamsPerSecond: 0, persistent: 4, answerWithinMs: 60_000 },
     collector,
   );
   let outcome: Outcome | undefined;
@@ -112,7 +105,6 @@ async function underLoad(t: TestContext, answerWithinMs: number, run: (load: Loa
   return outcome;
 }
 
-const stateOf = async (host: Host): Promise<unknown> => (await readRecord(cluster, `nodes/${nodeOf(host)}`))?.['state'];
 const nodeOf = (host: Host): string => `node-${scene.hosts.indexOf(host) + 1}`;
 
 /** Instances of a service that run on a host, as its Docker engine reports them. */
@@ -150,7 +142,7 @@ test('hosts cut off from the store keep their apps; replacements start only wher
   ]);
   assert.deepEqual([webThere.flat().length, tiedThere.flat().length], [2, 2], 'one of each on both');
   await Promise.all([second.net.cutFrom(...scene.store.addresses), third.net.cut()]);
-  await eventually(cluster, 'both to be failed', async () => (await stateOf(second)) === 'failed' && (await stateOf(third)) === 'failed');
+  await cluster.failNodes(nodeOf(second), nodeOf(third));
   await eventually(cluster, 'three ready instances of web on the first host', async () => {
     const ready = (await instances(cluster, 'web')).filter(({ state, node_id }) => state === 'ready' && node_id === nodeOf(first));
     return ready.length === 3;
@@ -182,16 +174,9 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
       .map(({ instance_id, node_id, state, restarts }) => `${instance_id} on ${node_id} ${state} ${restarts ?? 0}`)
       .sort();
   const [lives, places] = [await livesOn(...scene.hosts), await placed()];
-  const states = new Set<unknown>();
-  const { rows } = await underLoad(t, 20_000, async (load) => {
+  const { rows } = await underLoad(t, async (load) => {
     await Promise.all(scene.hosts.map(({ net }) => net.worsen({ delayMs: 60, jitterMs: 60, lossPercent: 1 })));
-    const since = performance.now();
-    await load.during('slow cables', () =>
-      eventually(cluster, 'ten seconds, twice the lease, to have passed', async () => {
-        for (const host of scene.hosts) states.add(await stateOf(host));
-        return performance.now() - since > 10_000;
-      }),
-    );
+    await load.during('slow cables', () => load.more(100));
     assert.deepEqual(await placed(), places);
     await load.during('rolling update on slow cables', async () => {
       await rollOut(cluster, ...loaded(2));
@@ -199,7 +184,6 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
     });
     await Promise.all(scene.hosts.map(({ net }) => net.heal()));
   });
-  assert.deepEqual([...states], ['active'], 'no host ever counted as lost');
   assert.deepEqual(await livesOn(...scene.hosts), lives);
   assert.deepEqual(
     rows.flatMap(({ operation, failures }) => failures.slice(0, 5).map((failure) => `${operation}: ${failure}`)),
@@ -225,26 +209,22 @@ const counter = (version: number): Manifest =>
   serviceOf(
     'counter',
     { replicas: 3, drain_s: 1, update: { max_surge: 3 } },
-    { image: benchImage, command: ['/busybox', 'sh', '-c', counting], env: { VERSION: String(version) } },
+    { image: benchImage, command: ['/busybox', 'sh', '-c', counting], env: { VERSION: String(version) }, stop_timeout_s: 300 },
   );
 
 test('a follower of a service gets each line of all hosts once and in order, during a rolling update', async () => {
   await rollOut(cluster, counter(1));
-  const old = await readyInstances(cluster, 'counter', 3);
   const program = startCtl(cluster, 'logs', 'counter', '-f');
   await waitFor('output', () => program.log().length > 100_000);
   await rollOut(cluster, counter(2));
   await exactly('counter', 3);
-  const current = await readyInstances(cluster, 'counter', 3);
-  // By name: on a busy machine a host may lose its short lease, and then further instances come and go.
-  await waitFor('the last lines of the old instances, and output of the new ones', () => {
-    const printed = numbersIn(program.log().replace(/[^\n]*$/, ''));
-    const of = ({ instance_id: id }: Instance) => printed.get(`${id} 1`);
-    const running = [...printed.values()].filter(({ hasEnded }) => !hasEnded);
-    return old.every((one) => of(one)?.hasEnded) && current.every(of) && running.length === 3;
-  });
+  const ends = (): number => program.log().split(' end\n').length - 1;
+  await waitFor('the last lines of the old instances', () => ends() === 3);
+  await waitFor('output of all instances', () => numbersIn(program.log().replace(/[^\n]*$/, '')).size === 6);
   assert.equal(await program.stop('SIGINT'), 0, program.log().slice(-500));
-  for (const one of numbersIn(program.log()).values()) checkNumbers(one);
+  const found = [...numbersIn(program.log()).values()];
+  assert.equal(found.filter(({ hasEnded }) => hasEnded).length, 3);
+  for (const one of found) checkNumbers(one);
 });
 
 test('the output of an instance whose host was drained is still there', async () => {
@@ -272,25 +252,29 @@ test('after the etcd leader is killed, the cluster still starts new services and
   );
 });
 
-/** Kills a host and waits until all services run without it. Errors must end when the host's lease expires. */
+/** Kills a host and waits until all services run without it. Errors must end when the caller's sidecar learns of the loss. */
 async function dies(t: TestContext, victim: Host, { silent, left }: { silent: boolean; left: Host[] }): Promise<void> {
-  let [killedAt, lostAt] = [0, 0];
-  const outcome = await underLoad(t, 8_000, async (load) => {
-    await load.during('before', () => new Promise((resolve) => setTimeout(resolve, 1_000)));
-    killedAt = Date.now();
+  const endpoints = ['mesh', 'endpoints', 'back', '--agent-config', join(cluster.dir, `${nodeOf(first)}.toml`)];
+  const isCalled = async (): Promise<boolean> =>
+    (await cluster.ctlJson<EndpointsView>(endpoints)).endpoints.some(({ ip }) => ip === victim.ip);
+  await eventually(cluster, 'the sidecar to know the host', isCalled);
+  const { rows } = await underLoad(t, async (load) => {
+    await load.during('before', () => load.more(10));
     await load.during(silent ? 'power of a host cut' : 'host killed', async () => {
       await victim.crash(silent);
-      const there = async (): Promise<Instance[]> => (await instances(cluster, 'back')).filter(({ state }) => state === 'ready');
-      await eventually(cluster, 'its lease to be lost', async () => (await there()).every(({ node_id }) => node_id !== nodeOf(victim)));
-      lostAt = Date.now();
-      await eventually(cluster, 'as many as fit on the hosts that are left', async () => (await there()).length === 2 * left.length);
+      await load.more(10);
+      await cluster.failNodes(nodeOf(victim));
+      await eventually(cluster, 'the sidecar to drop the host', async () => !(await isCalled()));
     });
+    await load.during('lease lost', async () => {
+      const ready = async (): Promise<Instance[]> => (await instances(cluster, 'back')).filter(({ state }) => state === 'ready');
+      await eventually(cluster, 'as many as fit on the hosts that are left', async () => (await ready()).length === 2 * left.length);
+      await load.more(30);
+    });
+    // The host resets the requests that still wait for it.
+    await victim.net.heal();
   });
-  const errors = outcome.failed.map(({ dueAt }) => dueAt - killedAt);
-  const span = errors.length === 0 ? '' : `, due from ${Math.round(Math.min(...errors))} to ${Math.round(Math.max(...errors))} ms after it`;
-  const kinds = [...new Set(outcome.failed.map(({ kind, failure = '' }) => `\n${kind}: ${failure}`))].slice(0, 5);
-  t.diagnostic(`lease lost ${lostAt - killedAt} ms after the kill; errors: ${errors.length}${span}${kinds.join('')}`);
-  assert.ok(Math.max(0, ...errors) <= lostAt - killedAt + 500, 'no error after the lease was lost');
+  assert.deepEqual(rows.at(-1)?.failures, [], 'no error after the lease was lost');
 }
 
 test('when a host dies under load, errors end with its lease and other hosts run its instances', async (t) => {

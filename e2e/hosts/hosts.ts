@@ -30,7 +30,6 @@ export interface HostsScene {
 export interface HostsOptions {
   name: string;
   hosts: number;
-  timings: { lease_s: number; node_grace_s: number; heartbeat_s: number };
   /** The hosts' /etc/resolv.conf; default: this machine's. Write to the file itself: the hosts do not see a replacement. */
   resolvConf?: string;
   /** Whether the hosts' engines manage iptables, as usual. `HostNet.heal` would remove their rules; default false. */
@@ -62,7 +61,6 @@ export async function startHosts(engine: DockerEngineHandle, options: HostsOptio
       name: options.name,
       nodes: options.hosts,
       controllers: 2,
-      timings: options.timings,
       places: hosts,
       endpoints: store.endpoints,
       controllerAddress: net.gateway,

@@ -12,7 +12,7 @@ import { commandOf } from '#e2e/harness/programs.ts';
 import { benchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, startProgram } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
-import { endOf, first, pidsOf } from '#e2e/scenarios/killing.ts';
+import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
@@ -25,9 +25,9 @@ import {
   nodesActive,
   nodesOf,
   policyOf,
+  probing,
   readyInstances,
   serviceOf,
-  shortTimings,
 } from '#e2e/scenarios/support.ts';
 import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { smallCalls } from '#mesh-agent/testing/grpc/calls.ts';
@@ -55,9 +55,7 @@ before(async () => {
   await prepareFiles();
   const resolvConf = join(scratch.dir, 'resolv.conf');
   writeFileSync(resolvConf, '');
-  // On a busy machine, the restart of an agent takes several seconds. Its node must not be lost meanwhile.
-  const timings = { ...shortTimings, lease_s: 20 };
-  scene = await startHosts(engine, { name: 'by-name', hosts: 3, timings, resolvConf, hasFirewall: true });
+  scene = await startHosts(engine, { name: 'by-name', hosts: 3, resolvConf, hasFirewall: true });
   ({ cluster } = scene);
   resolver = await startResolver(scene.gateway, 53, answerOutside);
   // The first DNS server is down.
@@ -112,7 +110,7 @@ function inContainer(command: string[], env: Record<string, string> = {}): Manif
 
 /** On the second and third machine. */
 function calleesOf(version: number): Manifest[] {
-  const tcp = (port: number): Manifest => ({ protocol: 'tcp', ports: { tcp: port }, health: { type: 'tcp', interval_s: 1 } });
+  const tcp = (port: number): Manifest => ({ protocol: 'tcp', ports: { tcp: port }, health: { type: 'tcp', ...probing } });
   const callee = (name: keyof typeof callees, fields: Manifest, ...command: string[]): Manifest => {
     const placement = { constraints: ['zone in (b,c)'], max_per_node: 2 };
     const shared = { replicas: callees[name], placement, update: { max_unavailable: 0 } };
@@ -179,7 +177,7 @@ function allCalls(): Record<string, ProgramCall> {
 /** On the first machine. */
 function callerOf(name: string, calls: Record<string, ProgramCall>): Manifest {
   const env = { CALLS: JSON.stringify(calls) };
-  const fields = { placement: { constraints: ['zone==a'] }, routes: [{ host: `${name}.example` }], health: { type: 'tcp', interval_s: 1 } };
+  const fields = { placement: { constraints: ['zone==a'] }, routes: [{ host: `${name}.example` }], health: { type: 'tcp', ...probing } };
   return serviceOf(name, fields, { ...inContainer(['/node/node', `${files}/clients.mjs`], env), ipv6: name === 'shop' });
 }
 
@@ -207,7 +205,7 @@ async function moreCalls(): Promise<number[]> {
 }
 
 async function restartOf(agent: AgentHandle): Promise<void> {
-  await endOf(agent.program, 'SIGTERM');
+  await agent.program.stop('SIGTERM');
   agent.start();
   await eventually(cluster, `${agent.nodeId} to be ready`, async () => (await fetch(`${agent.healthUrl}/readyz`)).ok);
 }

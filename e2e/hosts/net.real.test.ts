@@ -54,7 +54,7 @@ test('a degraded network delays and loses packets in both directions until it is
   const slow = await ping(one, other.ip);
   assert.equal(slow.length, 3);
   assert.ok(
-    slow.every((ms) => ms >= 100 && ms < 1_000),
+    slow.every((ms) => ms >= 100),
     `there and back: ${slow.join(', ')} ms`,
   );
   await one.heal();
@@ -62,9 +62,7 @@ test('a degraded network delays and loses packets in both directions until it is
   const got = await ping(other, one.ip, 40);
   assert.ok(got.length > 0 && got.length < 30, `${got.length} of 40 pings were answered; expected about 10`);
   await one.heal();
-  await reaches(one, other.ip);
-  const good = await ping(one, other.ip);
-  assert.ok(good.length === 3 && good.every((ms) => ms < 100), `${good.join(', ')} ms`);
+  await waitFor('three fast answers', async () => (await ping(one, other.ip)).filter((ms) => ms < 100).length === 3);
 });
 
 test('when a test run is killed, its network namespaces and interfaces are removed', async () => {

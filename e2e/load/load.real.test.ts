@@ -4,14 +4,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
-import type { Cluster, ControllerHandle } from '#e2e/harness/cluster.ts';
+import type { Cluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startStore } from '#e2e/harness/servers/etcd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { startMembers } from '#e2e/hosts/etcd-members.ts';
 import { createNet, type Net } from '#e2e/hosts/net.ts';
 import { type Collector, type Load, type Outcome, startCollector, startLoad, tableOf } from './load.ts';
-import { endOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
@@ -19,12 +18,12 @@ import {
   ingressOf,
   type Manifest,
   policyOf,
-  readStore,
   readyInstances,
   rollOut,
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { leaderOf } from '#e2e/scenarios/killing.ts';
 
 const host = 'front.example';
 const persistent = 6;
@@ -92,7 +91,7 @@ async function alone(): Promise<KillableStore> {
     endpoints: one.endpoints,
     killDuring: async (work) => {
       await one.kill();
-      await pause(3_000);
+      await load.more(30);
       await one.restart();
       await work();
     },
@@ -100,25 +99,17 @@ async function alone(): Promise<KillableStore> {
   };
 }
 
-/** Streams last ten seconds, so connections get a little more time to end. */
 function services(version: number, replicas: number): Manifest[] {
   const run = (env: Record<string, string>): Manifest => ({
     command: ['/node', '--input-type=module', '-e', program],
     env: { VERSION: String(version), COLLECTOR_PORT: String(collector.port), ...env },
   });
-  const fields = { replicas, drain_s: 15, update: { max_unavailable: 0, max_surge: 2 } };
+  const fields = { replicas, update: { max_unavailable: 0, max_surge: 2 } };
   return [serviceOf('back', fields, run({})), serviceOf('front', { ...fields, routes: [{ host }] }, run({ UPSTREAM: 'back' }))];
 }
 
 async function settled(replicas: number): Promise<void> {
   await Promise.all(['back', 'front'].map((service) => readyInstances(cluster, service, replicas)));
-}
-
-async function leader(): Promise<ControllerHandle> {
-  return eventually(cluster, 'a controller to lead', async () => {
-    const name = (await readStore(cluster, 'controller/leader')).records.get('controller/leader');
-    return cluster.controllers.find(({ program }) => program.running() && name?.endsWith(`:${program.pid}`));
-  });
 }
 
 /** Which instances the agents reported as not ready, and why. */
@@ -135,17 +126,15 @@ function changesOfState(): string[] {
   });
 }
 
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
 async function operations(): Promise<void> {
-  await load.during('nothing', () => pause(2_000));
+  await load.during('nothing', () => load.more(20));
   await load.during('rolling update', async () => {
     await rollOut(cluster, ...services(2, 2));
     await settled(2);
   });
   await load.during('agent restart', async () => {
     for (const agent of cluster.agents) {
-      await endOf(agent.program, 'SIGKILL');
+      await agent.program.stop('SIGKILL');
       agent.start();
     }
     for (const agent of cluster.agents)
@@ -163,7 +152,7 @@ async function operations(): Promise<void> {
     assert.equal((await cluster.ctl(['node', 'uncordon', 'node-2'])).code, 0);
   });
   await load.during('controller kill, scale down', async () => {
-    await endOf((await leader()).program, 'SIGKILL');
+    await (await leaderOf(cluster)).kill();
     await apply(cluster, ...services(2, 1));
     await settled(1);
   });

@@ -4,7 +4,7 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 
 export interface LoadOptions {
   host: string;
@@ -54,6 +54,8 @@ export interface Outcome {
 export interface Load {
   /** Runs an operation. Requests that are due meanwhile count for it. */
   during<T>(operation: string, run: () => Promise<T>): Promise<T>;
+  /** Resolves when the application has executed this many further POSTs. */
+  more(count: number): Promise<void>;
   stop(): Promise<Outcome>;
 }
 
@@ -115,6 +117,10 @@ export async function startLoad(options: LoadOptions, collector: Collector): Pro
       } finally {
         operation.to = Date.now();
       }
+    },
+    more: async (count) => {
+      const total = collector.counts.size + count;
+      await waitFor(`${count} more POSTs`, () => collector.counts.size >= total);
     },
     stop: async () => {
       const until = Date.now();

@@ -1,20 +1,19 @@
 // Follows the output of instances that print numbers, to find lost, doubled and reordered lines.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { type Cluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, ctlEnvironment } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { type Program, startProgram } from '#e2e/harness/scratch.ts';
 
 /** Runs photoncloud-ctl until it is stopped. */
 export function startCtl(cluster: Cluster, ...args: string[]): Program {
   const [command, ...first] = commandOf('ctl');
-  const env = { PHOTONCLOUD_CONFIG: join(cluster.dir, 'ctl.toml'), XDG_STATE_HOME: join(cluster.dir, 'state') };
   return startProgram(cluster.scratch, {
     name: 'ctl',
     command,
     args: [...first, ...args],
-    env,
-    logFile: join(cluster.dir, `${args.join('')}.txt`),
+    env: ctlEnvironment(cluster.dir),
+    logFile: join(cluster.dir, `${args.join('').replaceAll(':', '-')}.txt`),
   });
 }
 

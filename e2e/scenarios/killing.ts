@@ -3,9 +3,9 @@
 // It has two nodes. `back` has an instance on each; `front` runs on the first, is served by its Caddy, and calls `back` through the mesh.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { type AgentHandle, type Cluster } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
-import { type Program, processesNaming } from '#e2e/harness/scratch.ts';
+import { processesNaming } from '#e2e/harness/scratch.ts';
 import {
   apply,
   call,
@@ -38,9 +38,11 @@ export function pidsOf(agent: AgentHandle, program: 'mesh-agent' | 'caddy'): num
   });
 }
 
-export async function endOf(program: Program, signal: NodeJS.Signals): Promise<number | string> {
-  program.signal(signal);
-  return program.exited;
+export function leaderOf(cluster: Cluster): Promise<ControllerHandle> {
+  return eventually(cluster, 'a controller to lead', async () => {
+    for (const controller of cluster.controllers) if (await leads(cluster, controller)) return controller;
+    return undefined;
+  });
 }
 
 export function first<T>(list: readonly T[]): T {
@@ -121,11 +123,7 @@ function killScene(engine: DockerEngineHandle, cluster: Cluster): KillScene {
 
   async function changesNothing(what: () => Promise<void>, callsMayFail = false): Promise<void> {
     // An agent that an earlier test has killed may not be ready yet.
-    const living = cluster.agents.map(({ nodeId }) => `liveness/${nodeId}`);
-    await eventually(cluster, 'every agent to have a lease', async () => {
-      const paths = await recordPaths();
-      return living.every((path) => paths.includes(path));
-    });
+    for (const agent of cluster.agents) await healthy(agent);
     const [life, paths] = [await lifeOf(engine, cluster), await recordPaths()];
     const calls = steadyCalls(ingressOf(cluster), host, '/call');
     try {

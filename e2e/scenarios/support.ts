@@ -8,14 +8,10 @@ import Docker from 'dockerode';
 import type { ReasonDetails } from '#model/generated.ts';
 import { type Cluster, type ClusterOptions, run, startCluster } from '#e2e/harness/cluster.ts';
 import type { DockerEngineHandle } from '#e2e/harness/servers/dockerd.ts';
-import { key, readRecord, readStore } from '#e2e/harness/records.ts';
+import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, type Program, waitFor } from '#e2e/harness/scratch.ts';
 
 export { readRecord, readStore };
-
-/** Short enough for tests. A busy machine may lose a lease for a moment, but not for longer than the grace period. */
-export const shortTimings = { lease_s: 5, node_grace_s: 30, heartbeat_s: 5 };
-export const lossTimings = { ...shortTimings, node_grace_s: 6 };
 
 export interface NodeRecord {
   kind: 'Node';
@@ -47,7 +43,10 @@ export function nodesOf(cluster: Cluster, change: (node: NodeRecord, at: number)
   );
 }
 
-/** A service with the demo app that becomes ready and drains quickly. */
+/** Probes often, so that an app is ready soon, and patiently, so that a busy machine does not make it unhealthy. */
+export const probing = { interval_s: 1, timeout_s: patienceMs / 1000 };
+
+/** A service with the demo app. */
 export function serviceOf(name: string, fields: Manifest = {}, run: Manifest = {}): Manifest {
   return {
     name,
@@ -56,8 +55,9 @@ export function serviceOf(name: string, fields: Manifest = {}, run: Manifest = {
     mesh_mode: 'agent',
     replicas: 1,
     run: { driver: 'docker', image: 'localhost/demo-app:1', stop_timeout_s: 2, ...run },
-    health: { type: 'http', path: '/healthz', interval_s: 1 },
-    drain_s: 4,
+    health: { type: 'http', path: '/healthz', ...probing },
+    // Without a sidecar to count its connections, an instance drains for the whole time.
+    ...(fields['mesh_mode'] === 'none' && { drain_s: 1 }),
     ...fields,
   };
 }
@@ -106,25 +106,22 @@ function tail(program: Program, lines: number): string {
   return `--- ${program.name}${program.running() ? '' : ' (ended)'}\n${program.log().trimEnd().split('\n').slice(-lines).join('\n')}`;
 }
 
-function logTails(cluster: Cluster, lines = 12): string {
-  return [...cluster.controllers, ...cluster.agents].map((part) => tail(part.program, lines)).join('\n');
+async function stateOf(cluster: Cluster): Promise<string> {
+  const status = await cluster.ctl(['status', '--timeout=10s']).catch((failure: Error) => ({ stdout: '', stderr: failure.message }));
+  const tails = [...cluster.controllers, ...cluster.agents].map((part) => tail(part.program, 12));
+  return `${status.stdout}${status.stderr}\n${tails.join('\n')}`;
 }
 
-/** Waits for a condition. A timeout error has the state of the cluster and the last lines of every log. */
+/** Waits for a condition. If the harness has started the cluster, a timeout error has its state and the last lines of every log. */
 export async function eventually<T>(
-  cluster: Cluster,
+  cluster: Cluster | Stored,
   what: string,
   look: () => Promise<T> | T,
   timeoutMs = patienceMs,
 ): Promise<NonNullable<T>> {
-  try {
-    return await waitFor(what, look, timeoutMs);
-  } catch (error) {
-    const status = await cluster.ctl(['status']).catch((failure: Error) => ({ stdout: '', stderr: failure.message }));
-    throw new Error(`${error instanceof Error ? error.message : String(error)}\n${status.stdout}${status.stderr}\n${logTails(cluster)}`, {
-      cause: error,
-    });
-  }
+  return waitFor(what, look, timeoutMs).catch(async (error: Error) => {
+    throw 'agents' in cluster ? new Error(`${error.message}\n${await stateOf(cluster)}`, { cause: error }) : error;
+  });
 }
 
 export interface Instance {
@@ -146,7 +143,7 @@ export interface Instance {
 }
 
 /** Instance records in the store, without those that are not JSON. */
-export async function instances(cluster: Cluster, service?: string): Promise<Instance[]> {
+export async function instances(cluster: Stored, service?: string): Promise<Instance[]> {
   const { records } = await readStore(cluster, service === undefined ? 'instances/' : `instances/${service}/`);
   return [...records.values()].flatMap((text) => {
     try {
@@ -158,14 +155,14 @@ export async function instances(cluster: Cluster, service?: string): Promise<Ins
 }
 
 /** Waits until a service has exactly `count` instances, all ready and with the desired state `running`. */
-export async function readyInstances(cluster: Cluster, service: string, count: number, timeoutMs = patienceMs): Promise<Instance[]> {
+export async function readyInstances(cluster: Stored, service: string, count: number): Promise<Instance[]> {
   let seen: Instance[] = [];
   const look = async () => {
     seen = await instances(cluster, service);
     const good = seen.every((i) => i.state === 'ready' && (i.desired ?? 'running') === 'running');
     return good && seen.length === count ? seen : undefined;
   };
-  return eventually(cluster, `${count} ready instances of ${service} and no other`, look, timeoutMs).catch((error: Error) => {
+  return eventually(cluster, `${count} ready instances of ${service} and no other`, look).catch((error: Error) => {
     throw new Error(`${error.message}\ninstances: ${JSON.stringify(seen, null, 1)}`, { cause: error });
   });
 }
@@ -201,7 +198,7 @@ export async function docker(engine: DockerEngineHandle, ...args: string[]): Pro
 }
 
 // The API, because waits call it often and processes are slow.
-const apiOf = ({ socketPath }: DockerEngineHandle): Docker => new Docker({ socketPath, version: 'v1.41', timeout: 30_000 });
+const apiOf = ({ socketPath }: DockerEngineHandle): Docker => new Docker({ socketPath, version: 'v1.41', timeout: patienceMs });
 
 /** Containers of a cluster, or of one of its services, in any state, sorted by id. */
 export async function containers(engine: DockerEngineHandle, cluster: Cluster, service?: string): Promise<Container[]> {
@@ -242,13 +239,13 @@ export function call(
   headers: Record<string, string> = {},
 ): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const sent = request({ ...address, path, agent: false, timeout: 10_000, headers: { host, ...headers } }, (answer) => {
+    const sent = request({ ...address, path, agent: false, timeout: patienceMs, headers: { host, ...headers } }, (answer) => {
       let body = '';
       answer.setEncoding('utf8').on('data', (text: string) => (body += text));
       answer.once('error', reject);
       answer.once('end', () => resolve({ status: answer.statusCode ?? 0, body }));
     });
-    sent.once('timeout', () => sent.destroy(new Error('no answer within 10 s')));
+    sent.once('timeout', () => sent.destroy(new Error(`no answer within ${patienceMs} ms`)));
     sent.once('error', reject);
     sent.end();
   });
@@ -262,9 +259,6 @@ export function ingressOf(cluster: Cluster): { host: string; port: number } {
 }
 
 export interface Sample {
-  /** Wall clock, ms: the end of the response. */
-  at: number;
-  tookMs: number;
   /** Status, or 0 without a complete response. */
   status: number;
   detail: string;
@@ -280,12 +274,11 @@ export function steadyCalls(
   const over = new AbortController();
   const loop = async () => {
     while (!over.signal.aborted) {
-      const since = performance.now();
       const sample = await call(address, host, path).then(
         (reply) => ({ status: reply.status, detail: reply.body.slice(0, 200) }),
         (error: Error) => ({ status: 0, detail: error.message }),
       );
-      samples.push({ at: Date.now(), tookMs: performance.now() - since, ...sample });
+      samples.push(sample);
       // The timer must not keep the process alive if a test fails before `stop`.
       await new Promise((resolve) => setTimeout(resolve, 150).unref());
     }
@@ -368,7 +361,7 @@ export interface Scene {
 
 /** Starts a cluster and waits until its nodes are registered and active. */
 export async function startScene(engine: DockerEngineHandle, options: Omit<ClusterOptions, 'docker'>): Promise<Scene> {
-  const cluster = await startCluster({ timings: shortTimings, ...options, docker: engine });
+  const cluster = await startCluster({ ...options, docker: engine });
   try {
     await apply(cluster, ...nodesOf(cluster));
     await nodesActive(cluster);
@@ -379,10 +372,10 @@ export async function startScene(engine: DockerEngineHandle, options: Omit<Clust
   return { cluster, engine };
 }
 
-export async function nodesActive(cluster: Cluster, timeoutMs = patienceMs): Promise<void> {
+export async function nodesActive(cluster: Cluster): Promise<void> {
   const look = async () => {
     const states = await Promise.all(cluster.agents.map(async (agent) => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state']));
     return states.every((state) => state === 'active');
   };
-  await eventually(cluster, 'every node to be active', look, timeoutMs);
+  await eventually(cluster, 'every node to be active', look);
 }

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, logLines, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
+import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
@@ -16,9 +17,11 @@ import {
   eventually,
   failures,
   ingressOf,
+  type Instance,
   instances,
   lifeOf,
   type Manifest,
+  probing,
   putByHand,
   readRecord,
   readStore,
@@ -27,6 +30,7 @@ import {
   startScene,
   statusOf,
   steadyCalls,
+  watchWrites,
 } from '#e2e/scenarios/support.ts';
 
 let engine: DockerEngineHandle;
@@ -99,6 +103,7 @@ test('etcdctl put starts a service; etcdctl del removes its route, then its cont
   await eventually(cluster, 'calls under way', () => calls.samples.length >= 20);
   await deleteByHand(cluster, 'services/web');
   await gone('web');
+  await calls.more(2);
   const samples = await calls.stop();
 
   assert.deepEqual(failures(samples, 200, 404), [], 'while the service was removed some requests failed');
@@ -109,7 +114,9 @@ test('etcdctl put starts a service; etcdctl del removes its route, then its cont
     'after the first 404 a request got through',
   );
   const stop = await firstStop('web', since);
-  assert.ok(first404.at < stop, `the first 404 came at ${first404.at}, after the first container got its stop signal at ${stop}`);
+  const removal = logLines(first(cluster.agents).program).findLast(({ msg, kind }) => msg === 'done' && kind === 'put_routes');
+  const removedAt = Date.parse(String(removal?.['time']));
+  assert.ok(since < removedAt && removedAt < stop, `the route was removed at ${removedAt}, the first container was stopped at ${stop}`);
 });
 
 test('a service with a broken record keeps its instances and shows a condition until the record is fixed', async () => {
@@ -139,8 +146,7 @@ test('a service with a broken record keeps its instances and shows a condition u
     // The controller starts again with the broken record. Another service shows that it has made a plan.
     const [controller] = cluster.controllers;
     assert.ok(controller);
-    controller.program.signal('SIGKILL');
-    await controller.program.exited;
+    await controller.kill();
     controller.start();
     await putByHand(cluster, `services/other-${at}`, serviceOf(`other-${at}`));
     await readyInstances(cluster, `other-${at}`, 1);
@@ -293,44 +299,46 @@ test('reordered keys and explicit defaults change neither digest nor diff, and r
   await deleteByHand(cluster, 'services/same');
 });
 
-/** Longest time from the deletion of all records until the controller has written them again and the sidecars have read them. */
-const longestMomentMs = 1500;
-
-test('deleted instance records are replaced; requests fail only if all are deleted, and only for a moment', async () => {
+test('instances whose records are deleted serve until their replacements are ready', async (t) => {
   await apply(cluster, serviceOf('torn', { replicas: 2, ...route('torn.example') }));
-  const [first, second] = await readyInstances(cluster, 'torn', 2);
-  assert.ok(first && second);
+  const [one, other] = await readyInstances(cluster, 'torn', 2);
+  assert.ok(one && other);
   await served('torn.example');
   const calls = steadyCalls(ingressOf(cluster), 'torn.example');
-  await deleteByHand(cluster, `instances/torn/${first.instance_id}`);
+  await deleteByHand(cluster, `instances/torn/${one.instance_id}`);
   await eventually(cluster, 'a replacement', async () => {
     const now = await instances(cluster, 'torn');
-    return now.length === 2 && now.every((i) => i.instance_id !== first.instance_id && i.state === 'ready');
+    return now.length === 2 && now.every((i) => i.instance_id !== one.instance_id && i.state === 'ready');
   });
   assert.ok(
-    (await instances(cluster, 'torn')).some((i) => i.instance_id === second.instance_id),
+    (await instances(cluster, 'torn')).some((i) => i.instance_id === other.instance_id),
     'the other one was left alone',
   );
   await eventually(cluster, 'the old container to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
   assert.deepEqual(failures(await calls.stop(), 200), []);
 
   const former = (await instances(cluster, 'torn')).map((i) => i.instance_id);
-  const more = steadyCalls(ingressOf(cluster), 'torn.example');
+  const { writes, stop } = await watchWrites(cluster);
+  t.after(stop);
   const prefix = `photoncloud/clusters/${cluster.clusterId}/instances/torn/`;
   assert.equal((await cluster.etcdctl(['del', '--prefix', prefix])).stdout.trim(), '2');
-  const deletedAt = Date.now();
   await eventually(cluster, 'all to be replaced', async () => {
     const now = await instances(cluster, 'torn');
     return now.length === 2 && now.every((i) => !former.includes(i.instance_id) && i.state === 'ready');
   });
   await eventually(cluster, 'the old containers to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
-  const late = (await more.stop()).filter((sample) => sample.at - deletedAt > longestMomentMs);
-  assert.ok(late.length > 0);
-  assert.deepEqual(
-    failures(late, 200),
-    [],
-    'calls may fail for a moment; then every instance serves, and ends only after its successor is ready',
-  );
+  await served('torn.example');
+  const steps = await eventually(cluster, 'the end of both in the writes', () => {
+    const found = writes.flatMap(({ path, value }) => {
+      if (!path.startsWith('instances/torn/') || value === '') return [];
+      const { instance_id: id, state, desired = 'running' } = JSON.parse(value) as Instance;
+      if (former.includes(id)) return desired === 'running' ? [] : [`ends ${id}`];
+      return state === 'ready' ? [`ready ${id}`] : [];
+    });
+    const distinct = [...new Set(found)].map((step) => step.split(' ')[0]);
+    return distinct.length === 4 ? distinct : undefined;
+  });
+  assert.match(steps.join(' '), /^ready (ready ends|ends ready) ends$/);
   await deleteByHand(cluster, 'services/torn');
 });
 
@@ -365,7 +373,7 @@ test('hand-written records give an unmanaged app a sidecar, a probe and a route,
       protocol: 'http',
       ports: { http: port },
       mesh_mode: 'agent',
-      health: { type: 'http', path: '/up', interval_s: 1 },
+      health: { type: 'http', path: '/up', ...probing },
       drain_s: 2,
       routes: [{ host: 'legacy.example' }],
     });

@@ -6,9 +6,10 @@ import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
-import { apply, startScene } from '#e2e/scenarios/support.ts';
+import { apply, eventually, startScene } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/generated.ts';
 import type { VolumeRow } from '#plan/usage/volume-rows.ts';
+import { freePort } from '#e2e/harness/scratch.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -26,7 +27,7 @@ after(async () => {
 
 /** Each check succeeds only if its calls reach the services of its own stack, each at the port with the mounted page. */
 const composeFile = `
-x-check: &check { interval: 1s, timeout: 5s, retries: 3 }
+x-check: &check { interval: 1s, timeout: 300s, retries: 3 }
 services:
   web:
     image: \${IMAGE:?}
@@ -55,7 +56,7 @@ services:
 volumes: { data: }
 `;
 
-const published = { blog: 19443, shop: 19444 };
+const published = { blog: await freePort('0.0.0.0'), shop: await freePort('0.0.0.0') };
 
 function write(stack: keyof typeof published): string {
   const directory = join(cluster.scratch.dir, stack);
@@ -84,7 +85,8 @@ test('two stacks on one machine each have a db, and their services reach their o
 });
 
 test('a volume is listed with its size, and its data is deleted after its stack, with an audit record', async () => {
-  const volumes = () => cluster.ctlJson<VolumeRow[]>(['volume', 'list']);
+  // The command gives a node two seconds to answer.
+  const volumes = () => eventually(cluster, 'the volumes', () => cluster.ctlJson<VolumeRow[]>(['volume', 'list']));
   const [volume] = (await volumes()).filter((row) => row.volume === 'blog_data');
   assert.deepEqual([volume?.services, volume?.in_use, volume?.is_own], [['blog-my-api', 'blog-web'], true, true]);
   assert.ok((volume?.size_bytes ?? 0) > 0, JSON.stringify(volume));

@@ -3,28 +3,34 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
 import { stripVTControlCharacters } from 'node:util';
 import { commandLine } from '#agent/debug/command-line.ts';
-import { type Cluster, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, ctlEnvironment, startCluster } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { apply, nodesActive, nodesOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/generated.ts';
 
 let cluster: Cluster;
 let instance: string;
 
 before(async () => {
-  cluster = await startCluster({ name: 'debug', nodes: 1, firstHost: 209, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'debug', nodes: 1, firstHost: 209, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const script = "require('node:http').createServer((_, answer) => answer.end()).listen(process.env.PORT, process.env.HOST)";
   const run = { driver: 'process', command: [process.execPath, '-e', script], env: { COLOUR: 'blue' } };
-  await apply(cluster, { kind: 'Service', name: 'web', protocol: 'http', ports: { http: 8080 }, run, health: { type: 'http', path: '/' } });
-  instance = (await waitReady(cluster, 'web', 1))[0]?.instance_id ?? '';
+  await apply(cluster, {
+    kind: 'Service',
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 8080 },
+    run,
+    health: { type: 'http', path: '/', ...probing },
+  });
+  instance = (await readyInstances(cluster, 'web', 1))[0]?.instance_id ?? '';
 });
 
 after(() => cluster?.stop());
@@ -47,12 +53,7 @@ test('a command beside a process gets the input, and its exit code is that of ph
 
 test('in a terminal, a shell gets keys and the size, and passes its exit code', async () => {
   const ctl = commandLine([...commandOf('ctl'), 'debug', instance]);
-  const own = {
-    PHOTONCLOUD_CONFIG: join(cluster.dir, 'ctl.toml'),
-    XDG_STATE_HOME: join(cluster.dir, 'state'),
-    SHELL: '/bin/sh',
-    TERM: 'xterm',
-  };
+  const own = { ...ctlEnvironment(cluster.dir), SHELL: '/bin/sh', TERM: 'xterm' };
   const terminal = spawn('script', ['-qefc', `stty rows 30 cols 100; ${ctl}`, '/dev/null'], { env: { ...process.env, ...own } });
   let printed = '';
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));

@@ -8,14 +8,15 @@ import type { Condition } from '#model/generated.ts';
 import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
 import { type AgentHandle, type Cluster, type Output, startCluster } from '#e2e/harness/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, call, eventually, ingressOf, nodesActive, nodesOf, readRecord, serviceOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, call, eventually, ingressOf, nodesActive, nodesOf, readRecord, serviceOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 
 let cluster: Cluster;
 let acme: AcmeServer;
 
 before(async () => {
-  cluster = await startCluster({ name: 'https', nodes: 2, firstHost: 191, timings: shortTimings });
+  cluster = await startCluster({ name: 'https', nodes: 2, firstHost: 191 });
   acme = await startAcme(cluster.scratch, ingressOf(cluster).host);
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   await nodesActive(cluster);
@@ -26,9 +27,9 @@ after(() => cluster?.stop());
 /** Sends an HTTPS request, checks the certificate with the root of the ACME server, and returns the status. */
 function secureStatus(address: string, host: string): Promise<number> {
   return new Promise((resolve, reject) => {
-    const options = { host: address, port: 443, servername: host, headers: { host }, ca: acme.root, agent: false, timeout: 5_000 };
+    const options = { host: address, port: 443, servername: host, headers: { host }, ca: acme.root, agent: false, timeout: patienceMs };
     const sent = request(options, (answer) => resolve(answer.resume().statusCode ?? 0));
-    sent.once('timeout', () => sent.destroy(new Error('no answer within 5 s')));
+    sent.once('timeout', () => sent.destroy(new Error(`no answer within ${patienceMs} ms`)));
     sent.once('error', reject);
     sent.end();
   });
@@ -37,7 +38,7 @@ function secureStatus(address: string, host: string): Promise<number> {
 function applyAndWait(name: string, routes: { host: string }[]): Promise<Output> {
   const command = [process.execPath, join(import.meta.dirname, '../../../examples/app/server.mjs')];
   const service = { kind: 'Service', ...serviceOf(name, { routes }), run: { driver: 'process', command } };
-  return cluster.ctl(['apply', '--wait', '60s', '-f', '-'], JSON.stringify(service));
+  return cluster.ctl(['apply', '--wait=300s', '-f', '-'], JSON.stringify(service));
 }
 
 /** Like an operator: changes the listen addresses in the configuration, and restarts the agent. */

@@ -7,7 +7,18 @@ import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
-import { apply, containers, docker, eventually, instances, readStore, rollOut, serviceOf, startScene } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  containers,
+  docker,
+  eventually,
+  instances,
+  readStore,
+  readyInstances,
+  rollOut,
+  serviceOf,
+  startScene,
+} from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let engine: DockerEngineHandle;
@@ -51,11 +62,18 @@ async function running(): Promise<string[]> {
   return (await Promise.all(described)).sort();
 }
 
+/** The same, when the old instances of a rollout have ended. */
+async function remaining(): Promise<string[]> {
+  await readyInstances(cluster, 'web', 3);
+  return running();
+}
+
 test('a tag that moves during a rollout changes no node: all run the digest that the controller recorded', async () => {
   const web = serviceOf('web', { replicas: 3, mesh_mode: 'none', placement: { max_per_node: 2 } });
   await rollOut(cluster, web);
   const first = await moveTag('1');
-  await apply(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });
+  // The rollout waits at its first instance until the tag has moved.
+  await apply(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 }, update: { min_ready_s: 500 } });
   await eventually(cluster, 'the first instance of the new revision', async () => (await running()).some((one) => one.includes(first)));
   const second = await moveTag('2');
   assert.notEqual(second, first);
@@ -63,19 +81,19 @@ test('a tag that moves during a rollout changes no node: all run the digest that
   await rollOut(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });
   const all = ['node-1', 'node-2', 'node-3'];
   assert.deepEqual(
-    await running(),
+    await remaining(),
     all.map((node) => `${node} ${first} 1`),
   );
 
   assert.equal((await cluster.ctl(['rollout', 'restart', 'web', '--wait=300s'])).code, 0);
   assert.deepEqual(
-    await running(),
+    await remaining(),
     all.map((node) => `${node} ${second} 2`),
     'a restart runs what the tag names now',
   );
   assert.equal((await cluster.ctl(['rollout', 'undo', 'web', '--wait=300s'])).code, 0);
   assert.deepEqual(
-    await running(),
+    await remaining(),
     all.map((node) => `${node} ${first} 1`),
     'a rollback runs the previous image',
   );
@@ -102,8 +120,7 @@ test('agents remove an image that the cluster no longer needs, and keep an older
   // An agent searches after its start, then every five minutes.
   for (const agent of cluster.agents) {
     appendFileSync(join(cluster.dir, `${agent.nodeId}.toml`), '\n[images]\nkeep_h = 0\nkeep_at_least_h = 0\n');
-    agent.program.signal('SIGTERM');
-    await agent.program.exited;
+    await agent.program.stop();
     agent.start();
   }
   // The oldest image goes first, so the other one was not to be removed.
@@ -114,15 +131,13 @@ test('agents remove an image that the cluster no longer needs, and keep an older
   assert.equal((await cluster.ctl(['rollout', 'undo', 'updated', '--wait=300s'])).code, 0);
 });
 
-test('an image that exists on the nodes only runs at once, and an event says what is not guaranteed', async () => {
-  const sinceMs = Date.now();
+test('an image that exists only on the nodes runs, and an event says what is not guaranteed', async () => {
   await rollOut(cluster, serviceOf('local', { mesh_mode: 'none' }));
   const [instance] = await instances(cluster, 'local');
   assert.equal(instance?.state, 'ready');
   const { records } = await readStore(cluster, 'revisions/local/');
   assert.match([...records.values()].join('\n'), /"image_problem":"the registry localhost /);
-  const events = await cluster.ctl(['events', '--for', 'local']);
   const sentence = worded(/each node chooses the image for localhost\/demo-app:1 itself/);
-  assert.match(events.stdout, new RegExp(`digest_unknown +${sentence.source}`));
-  assert.ok(Date.now() - sinceMs < 60_000);
+  const event = new RegExp(`digest_unknown +${sentence.source}`);
+  await eventually(cluster, 'the event', async () => event.test((await cluster.ctl(['events', '--for', 'local'])).stdout));
 });

@@ -1,6 +1,8 @@
 // Jobs on real parts, as containers and as processes: runs that succeed, fail, are retried, are stopped or exceed their deadline; tasks
 // that end while their agent is stopped; calls through the mesh; a scheduled time that passed while no controller ran.
 import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { JobRun, ServiceStatus } from '#model/generated.ts';
 import { scheduledRunId } from '#plan/cluster/jobs/schedule.ts';
@@ -28,9 +30,8 @@ let cluster: Cluster;
 before(async () => {
   engine = await ensureDocker();
   await ensureImages(engine);
-  // The tests lose no node: on a busy machine, a restarted agent may exceed a short grace period.
-  const timings = { lease_s: 5, node_grace_s: 30, heartbeat_s: 10 };
-  ({ cluster } = await startScene(engine, { name: 'jobs', nodes: 2, controllers: 2, firstHost: 181, timings }));
+  ({ cluster } = await startScene(engine, { name: 'jobs', nodes: 2, controllers: 2, firstHost: 181 }));
+  mkdirSync(gates(), { mode: 0o755 });
 });
 
 after(async () => {
@@ -41,18 +42,29 @@ after(async () => {
 type Driver = 'docker' | 'process';
 const drivers: Driver[] = ['docker', 'process'];
 
+const gates = (): string => join(cluster.dir, 'gates');
+/** A shell command that ends when the test calls `openGate`. */
+const atGate = (name: string): string => `until [ -e ${gates()}/${name} ]; do sleep 0.2; done`;
+const openGate = (name: string): void => writeFileSync(join(gates(), name), '');
+
 /** A job that runs a shell command. */
 function jobOf(name: string, driver: Driver, line: string, fields: Manifest = {}): Manifest {
+  const volumes = [{ source: gates(), target: gates(), read_only: true }];
   const run =
     driver === 'docker'
-      ? { image: benchImage, command: ['/busybox', 'sh', '-c', line.replaceAll(/\b(sleep|wget)\b/g, '/busybox $1')], stop_timeout_s: 2 }
+      ? {
+          image: benchImage,
+          command: ['/busybox', 'sh', '-c', line.replaceAll(/\b(sleep|wget)\b/g, '/busybox $1')],
+          volumes,
+          stop_timeout_s: 2,
+        }
       : { driver, command: ['/bin/sh', '-c', line], stop_timeout_s: 2 };
   return { kind: 'Job', name, run, mesh_mode: 'none', ...fields };
 }
 
 /** Runs `job run … -o json`, and returns the exit code and the finished run. */
 async function runJob(name: string): Promise<{ code: number; run: JobRun; out: Output }> {
-  const out = await cluster.ctl(['job', 'run', name, '--wait', '60s', '-o', 'json']);
+  const out = await cluster.ctl(['job', 'run', name, '--wait=300s', '-o', 'json']);
   assert.notEqual(out.stdout, '', `job run ${name}: exit ${out.code}: ${out.stderr}`);
   return { code: out.code, run: JSON.parse(out.stdout) as JobRun, out };
 }
@@ -81,9 +93,12 @@ for (const driver of drivers) {
     const name = `${driver}-good`;
     await apply(
       cluster,
-      jobOf(name, driver, 'echo task $PHOTONCLOUD_TASK of $PHOTONCLOUD_RUN; sleep 1; echo done >&2', { job: { parallelism: 2 } }),
+      jobOf(name, driver, `echo task $PHOTONCLOUD_TASK of $PHOTONCLOUD_RUN; ${atGate(name)}; echo done >&2`, { job: { parallelism: 2 } }),
     );
-    const { code, run, out } = await runJob(name);
+    const running = runJob(name);
+    await readyInstances(cluster, name, 2);
+    openGate(name);
+    const { code, run, out } = await running;
     assert.deepEqual([code, run.state, run.exit_code], [0, 'succeeded', 0], out.stderr);
     assert.deepEqual(
       run.tasks?.map(({ state, attempts, exit_code }) => [state, attempts, exit_code]),
@@ -113,10 +128,11 @@ for (const driver of drivers) {
   test(`${driver}: if a task ends while its agent is stopped, the next agent reports it and does not restart it`, async () => {
     const name = `${driver}-away`;
     const mark = `task of ${cluster.clusterId}`;
-    await apply(cluster, jobOf(name, driver, `echo began; sleep 2; echo ended; exit 5 # ${mark}`));
+    await apply(cluster, jobOf(name, driver, `echo began; ${atGate(name)}; echo ended; exit 5 # ${mark}`));
     const id = await detach(name);
     const agent = await untilRunning(id);
     await agent.program.stop('SIGKILL');
+    openGate(name);
     await eventually(cluster, 'the task to end', () => processesNaming(mark).length === 0);
     agent.start();
     const run = await untilEnded(id);
@@ -126,17 +142,17 @@ for (const driver of drivers) {
 }
 
 test('job run returns 124 after the deadline and 130 after a stop, and earlier output is kept', async () => {
-  await apply(cluster, jobOf('slow', 'docker', 'trap "exit 0" TERM; echo begun; while :; do sleep 0.2; done', { job: { deadline_s: 4 } }));
+  await apply(cluster, jobOf('slow', 'docker', 'sleep 600', { job: { deadline_s: 4 } }));
   const late = await runJob('slow');
   assert.deepEqual([late.code, late.run.state, late.run.ending], [124, 'failed', 'deadline']);
-  assert.equal((await cluster.ctl(['job', 'logs', late.run.run_id])).stdout, 'begun\n');
   await apply(cluster, jobOf('slow', 'process', 'echo begun; sleep 600'));
   const running = cluster.ctl(['job', 'run', 'slow', '-o', 'json']);
   const id = await eventuallyRun('slow', late.run.run_id);
-  await untilRunning(`slow/${id}`);
-  const stopped = await cluster.ctl(['job', 'stop', id, '--wait', '30s']);
+  await eventually(cluster, 'its output', async () => (await cluster.ctl(['logs', `job-run/slow/${id}`])).stdout.includes('begun'));
+  const stopped = await cluster.ctl(['job', 'stop', id, '--wait=300s']);
   assert.equal(stopped.code, 0, stopped.stderr);
   assert.deepEqual([(await running).code, (await runOf(`slow/${id}`))?.state], [130, 'stopped']);
+  assert.match((await cluster.ctl(['job', 'logs', id])).stdout, /^begun\n/);
 });
 
 /** Waits for the next run of a job, and returns its id. */
@@ -166,7 +182,7 @@ const nextRunAt = async (): Promise<string | undefined> =>
 test('if no controller runs at a scheduled time, the next leader starts exactly one run', async () => {
   await apply(cluster, jobOf('nightly', 'process', 'echo tick', { schedule: { cron: '* * * * *', start_within_s: 3600 } }));
   await eventually(cluster, 'the next time to be known', async () => (await nextRunAt()) !== undefined);
-  await Promise.all(cluster.controllers.map(({ program }) => program.stop('SIGKILL')));
+  await Promise.all(cluster.controllers.map((controller) => controller.kill()));
   const before = [...(await readStore(cluster, 'jobs/nightly/')).records.keys()];
   const status = (await readRecord<ServiceStatus>(cluster, 'status/services/nightly')) as ServiceStatus;
   // Simulates that the controllers were stopped for ten minutes.

@@ -1,6 +1,5 @@
 // The lifecycle of instances and nodes on real parts: a drain under load, the hook before a stop, dependencies, restarts of instances that
-// are not ready, the reasons of ended instances, and a reinstalled node. kills.real.test.ts checks that a second agent of a running node is
-// refused.
+// are not ready, the reasons of ended instances, and a reinstalled node.
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,9 +15,9 @@ import {
   eventually,
   failures,
   ingressOf,
-  type Instance,
   instances,
   type Manifest,
+  probing,
   readRecord,
   readStore,
   readyInstances,
@@ -27,6 +26,7 @@ import {
   statusOf,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
+import { revokeLease } from '#e2e/harness/records.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -65,15 +65,17 @@ require('node:http').createServer((incoming, outgoing) => {
 }).listen(Number(process.env.PORT), process.env.HOST);
 `;
 
-function diaryService(name: string, fields: Manifest): Manifest {
+const diaryHealth = { type: 'http', path: '/healthz', ...probing, interval_s: 0.5, start_period_s: 1 };
+
+function diaryService(name: string, fields: Manifest = {}): Manifest {
   const env = { DIARY: diary(name), SICK: sickFile() };
   return {
     name,
     protocol: 'http',
     ports: { http: 8080 },
     mesh_mode: 'none',
-    run: { driver: 'process', command: [process.execPath, '-e', diaryApp], env, stop_timeout_s: 5 },
-    health: { type: 'http', path: '/healthz', interval_s: 0.5, start_period_s: 1 },
+    run: { driver: 'process', command: [process.execPath, '-e', diaryApp], env, stop_timeout_s: 300 },
+    health: diaryHealth,
     drain_s: 1,
     ...fields,
   };
@@ -123,16 +125,18 @@ test('node drain --wait fails no request, and succeeds only when the node is emp
   assert.equal((await cluster.ctl(['node', 'uncordon', 'node-2'])).code, 0);
   await apply(cluster, tied);
   await readyInstances(cluster, 'tied', 1);
-  const stuck = await cluster.ctl(['node', 'drain', 'node-2', '--wait=3s']);
-  assert.equal(stuck.code, 3, stuck.stdout + stuck.stderr);
-  assert.match(stuck.stdout, /1 instance left: tied\/tied-0-\w+: /);
+  await eventually(cluster, 'the drain to name the instance', async () => {
+    const stuck = await cluster.ctl(['node', 'drain', 'node-2', '--wait=1s']);
+    assert.equal(stuck.code, 3, stuck.stdout + stuck.stderr);
+    return /1 instance left: tied\/tied-0-\w+: /.exec(stuck.stdout);
+  });
   assert.equal((await cluster.ctl(['node', 'uncordon', 'node-2'])).code, 0);
   await deleted('tied');
   await deleted('web');
 });
 
 test('the agent calls pre_stop once, waits for the answer, then sends SIGTERM', async () => {
-  await apply(cluster, diaryService('polite', { pre_stop: { path: '/bye', timeout_s: 5 } }));
+  await apply(cluster, diaryService('polite', { pre_stop: { path: '/bye', timeout_s: 300 } }));
   await readyInstances(cluster, 'polite', 1);
   await deleted('polite');
   assert.deepEqual(written('polite'), ['starts', 'POST /bye', 'answers', 'SIGTERM']);
@@ -147,18 +151,11 @@ test('a service starts only when its dependency is ready, and its status shows t
   assert.equal(why.code, 0, why.stderr);
   assert.match(why.stdout, /when gate is ready/);
   assert.deepEqual(told.details?.['services'], ['gate']);
-  await apply(cluster, serviceOf('gate', { mesh_mode: 'none' }, { env: { SLOW_START_MS: '3000' } }));
-  await eventually(cluster, 'the gate to be started', async () =>
-    (await containers(engine, cluster, 'gate')).some(({ running }) => running),
-  );
-  let readyBefore: Instance | undefined;
-  await eventually(cluster, 'front to be created', async () => {
-    const [gate] = await instances(cluster, 'gate');
-    const made = (await instances(cluster, 'front')).length > 0;
-    if (!made && gate?.state !== 'ready') readyBefore = gate;
-    return made && gate?.state === 'ready';
-  });
-  assert.ok(readyBefore, 'front had no instance while the gate was not ready');
+  writeFileSync(sickFile(), '');
+  await apply(cluster, diaryService('gate'));
+  await eventually(cluster, 'the gate to fail its probe', async () => (await instances(cluster, 'gate'))[0]?.state === 'unhealthy');
+  assert.deepEqual(await instances(cluster, 'front'), []);
+  rmSync(sickFile());
   await readyInstances(cluster, 'front', 1);
 
   const cycle = await cluster.ctl(['apply', '-f', '-'], JSON.stringify({ kind: 'Service', ...serviceOf('gate', { after: ['front'] }) }));
@@ -172,7 +169,7 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
   const greedy = 'const all = []; setInterval(() => all.push(Buffer.alloc(8 << 20, 1)), 5)';
   await apply(
     cluster,
-    diaryService('sick', { health: { type: 'http', path: '/healthz', interval_s: 0.5, start_period_s: 1, restart_after_s: 2 } }),
+    diaryService('sick'),
     serviceOf('greedy', { mesh_mode: 'none', resources: { memory_bytes: 96 * 1024 ** 2 } }, { command: ['/node', '-e', greedy] }),
     serviceOf('leaves', { mesh_mode: 'none' }, { env: { CRASH_AFTER_MS: '500', EXIT_CODE: '7' } }),
   );
@@ -185,10 +182,13 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
     (service: string, ...reason: unknown[]) =>
     async (): Promise<boolean> =>
       isDeepStrictEqual(await reasonOf(service), reason);
+  // The limit applies only while the app is sick, because a slow start would exceed it.
+  await apply(cluster, diaryService('sick', { health: { ...diaryHealth, restart_after_s: 2 } }));
   writeFileSync(sickFile(), '');
   await eventually(cluster, 'the restart', has('sick', 'restarting', { after_s: 2, problem: 'GET /healthz answered 503' }));
   await eventually(cluster, 'the app to be started again', () => written('sick').filter((line) => line === 'starts').length >= 2);
   assert.deepEqual(written('sick').slice(0, 3), ['starts', 'SIGTERM', 'starts']);
+  await apply(cluster, diaryService('sick'));
   rmSync(sickFile());
   const [healed] = await readyInstances(cluster, 'sick', 1);
   assert.ok((healed?.restarts ?? 0) >= 1);
@@ -197,7 +197,7 @@ test('the agent restarts an app that stays unhealthy, and reports out-of-memory 
   await Promise.all(['sick', 'greedy', 'leaves'].map(deleted));
 });
 
-test('a reinstalled node takes over its old id after the old lease expires, and each instance runs once', async () => {
+test('a reinstalled node takes over its old id after the old lease is lost, and each instance runs once', async () => {
   // Each instance has a sidecar, whose certificate the new machine requests with its new identity.
   await apply(cluster, serviceOf('stays', { replicas: 3 }));
   await readyInstances(cluster, 'stays', 3);
@@ -207,11 +207,9 @@ test('a reinstalled node takes over its old id after the old lease expires, and 
   await cluster.killNode(agent.nodeId);
   for (const part of ['identity', 'state', 'mesh', 'mtls-agent.d', 'units', 'processes'])
     rmSync(join(agent.dataDir, part), { recursive: true, force: true });
-  const joinArgs = await cluster.joinArgs('--node', agent.nodeId, '--replace');
-  agent.start(joinArgs);
-  // Restarts the agent like a supervisor: the controller refuses it until the previous lease has expired.
+  await revokeLease(cluster, `liveness/${agent.nodeId}`);
+  agent.start(await cluster.joinArgs('--node', agent.nodeId, '--replace'));
   await eventually(cluster, 'the node to be held by the new agent', async () => {
-    if (!agent.program.running()) agent.start(joinArgs);
     const now = await readRecord<{ agent_uid: string }>(cluster, `liveness/${agent.nodeId}`);
     return now !== undefined && now.agent_uid !== before?.agent_uid;
   });

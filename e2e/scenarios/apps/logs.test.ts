@@ -3,15 +3,25 @@ import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
-import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
-import { apply, eventually, type Manifest, nodesActive, nodesOf, rollOut, shortTimings } from '#e2e/scenarios/support.ts';
+import {
+  apply,
+  eventually,
+  instances,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  rollOut,
+} from '#e2e/scenarios/support.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'logs', nodes: 2, firstHost: 205, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'logs', nodes: 2, firstHost: 205, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
 });
@@ -33,24 +43,35 @@ const counter = (version: string): Manifest => ({
   protocol: 'http',
   ports: { http: 8080 },
   replicas: 2,
-  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: version }, stop_timeout_s: 5 },
-  health: { type: 'http', path: '/', interval_s: 1 },
+  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: version }, stop_timeout_s: 300 },
+  health: { type: 'http', path: '/', ...probing },
   drain_s: 1,
 });
 
 test('a follower of a service gets each line of old and new instances once and in order, during an update and while an agent restarts', async () => {
   await rollOut(cluster, counter('1'));
-  await waitReady(cluster, 'counter', 2);
+  await readyInstances(cluster, 'counter', 2);
   const program = startCtl(cluster, 'logs', 'counter', '-f');
-  await waitFor('output of both instances', () => program.log() !== '' && numbersIn(program.log().replace(/[^\n]*$/, '')).size === 2);
+  const printed = () =>
+    numbersIn(
+      program
+        .log()
+        .replace(/[^\n]*$/, '')
+        .replaceAll(/^.*; retrying\n/gm, ''),
+    );
+  await waitFor('output of both instances', () => printed().size === 2);
   const [agent] = cluster.agents;
   await agent?.program.stop();
   agent?.start();
   await rollOut(cluster, counter('2'));
-  await eventually(cluster, 'the old instances to end', async () => (await instancesOf(cluster, 'counter')).length === 2);
-  await waitFor('output of all instances', () => program.log().split(' end\n').length === 3 && program.log().split('\n').length > 2000);
+  await eventually(cluster, 'the old instances to end', async () => (await instances(cluster, 'counter')).length === 2);
+  await waitFor('the last lines of the old instances, and a hundred lines of each new one', () => {
+    const all = [...printed().values()];
+    const running = all.filter(({ hasEnded }) => !hasEnded);
+    return all.length >= 4 && running.length <= 2 && running.every(({ numbers }) => numbers.length >= 100);
+  });
   assert.equal(await program.stop('SIGINT'), 0, program.log().slice(-500));
-  const found = numbersIn(program.log().replaceAll(/^.*; retrying\n/gm, ''));
+  const found = printed();
   assert.equal(found.size, 4);
   assert.equal([...found.values()].filter(({ hasEnded }) => hasEnded).length, 2);
   for (const one of found.values()) checkNumbers(one);
@@ -70,7 +91,7 @@ test('the output of instances that are gone is kept', async () => {
 });
 
 test('logs prints the last lines, those with a text, and JSON', async () => {
-  const [one] = await waitReady(cluster, 'counter', 2);
+  const [one] = await readyInstances(cluster, 'counter', 2);
   assert.ok(one);
   const lines = async (...args: string[]): Promise<string[]> => {
     const { code, stdout, stderr } = await cluster.ctl(['logs', ...args]);
@@ -109,8 +130,7 @@ test('if the nodes are unreachable for the operator, a controller passes the req
     assert.equal(stdout.trimEnd().split('\n').length, 10);
     assert.equal(refused, 2);
     assert.equal((await cluster.ctl(['logs', 'counter', '--previous'])).code, 0);
-    const usage = await cluster.ctl(['top', 'nodes']);
-    assert.equal(usage.code, 0, usage.stderr);
+    await eventually(cluster, 'the usage of both nodes', async () => (await cluster.ctl(['top', 'nodes'])).code === 0);
   } finally {
     tls.connect = connect;
     syncBuiltinESMExports();
@@ -119,9 +139,18 @@ test('if the nodes are unreachable for the operator, a controller passes the req
 
 test('why, and an apply that fails, end with the last output of what failed', async () => {
   const command = [process.execPath, '-e', "console.log('no such database'); process.exit(3)"];
-  const broken = { ...counter('1'), kind: 'Service', name: 'broken', replicas: 1, run: { driver: 'process', command } };
-  const applied = await cluster.ctl(['apply', '-f', '-', '--wait=15s'], JSON.stringify(broken));
-  assert.notEqual(applied.code, 0);
+  const broken = {
+    ...counter('1'),
+    kind: 'Service',
+    name: 'broken',
+    replicas: 1,
+    run: { driver: 'process', command },
+    update: { deadline_s: 1 },
+  };
+  await apply(cluster, broken);
+  await eventually(cluster, 'the output of a restart', async () => (await cluster.ctl(['logs', 'broken'])).stdout.split('\n').length > 2);
+  const applied = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], JSON.stringify(broken));
+  assert.equal(applied.code, 1, applied.stdout + applied.stderr);
   assert.match(applied.stderr, /last output of broken-0-\S+:\n {2}no such database\n/);
   assert.match((await cluster.ctl(['why', 'broken'])).stdout, /last output of broken-0-\S+:\n {2}no such database\n/);
   assert.match((await cluster.ctl(['status'])).stdout, /do: read its output: photoncloud-ctl logs broken-0-/);
@@ -143,7 +172,8 @@ test('the output of a finished run of a job is read from its node', async () => 
 });
 
 test('top shows the usage of a service, and names a node that does not answer', async () => {
-  const rows = await cluster.ctlJson<Record<string, unknown>[]>(['top']);
+  // top gives a node two seconds to answer.
+  const rows = await eventually(cluster, 'the usage', () => cluster.ctlJson<Record<string, unknown>[]>(['top']));
   const row = rows.find(({ service }) => service === 'counter');
   assert.equal(row?.['instances'], 2);
   assert.ok(Number(row?.['memory_bytes']) > 10_000_000 && Number(row?.['cpu_millicores']) >= 0, JSON.stringify(row));
@@ -151,7 +181,10 @@ test('top shows the usage of a service, and names a node that does not answer', 
   const [first, second] = cluster.agents;
   assert.ok(first && second);
   await second.program.stop();
-  const { code, stdout, stderr } = await cluster.ctl(['top', 'nodes']);
+  const { code, stdout, stderr } = await eventually(cluster, 'the usage of the first node', async () => {
+    const out = await cluster.ctl(['top', 'nodes']);
+    return out.stdout.includes(first.nodeId) ? out : undefined;
+  });
   const program = startCtl(cluster, 'top', 'nodes', '--watch');
   await waitFor('three tables', () => program.log().split(`\n${first.nodeId} `).length > 3);
   assert.equal(await program.stop('SIGINT'), 0, program.log());

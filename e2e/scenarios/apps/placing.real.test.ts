@@ -17,7 +17,6 @@ import {
   ingressOf,
   instances,
   lifeOf,
-  lossTimings,
   readStore,
   readyInstances,
   serviceOf,
@@ -40,7 +39,7 @@ let watchedAt: number;
 before(async () => {
   engine = await ensureDocker();
   await ensureImages(engine);
-  const timings = { lease_s: 10, node_grace_s: 10, heartbeat_s: 5 };
+  const timings = { heartbeat_s: 5 };
   ({ cluster: neighbour } = await startScene(engine, { name: 'idle', nodes: 1, firstHost: 51, timings }));
   await apply(
     neighbour,
@@ -50,7 +49,7 @@ before(async () => {
   await readyInstances(neighbour, 'twin', 1);
   await readyInstances(neighbour, 'other', 1);
   await eventually(neighbour, 'twin to be served', async () => (await call(ingressOf(neighbour), 'twin.example')).status === 200);
-  ({ cluster } = await startScene(engine, { name: 'placing', nodes: 3, firstHost: 41, timings: lossTimings }));
+  ({ cluster } = await startScene(engine, { name: 'placing', nodes: 3, firstHost: 41 }));
   // By now the neighbour has written everything that belongs to its start, such as certificates.
   neighbourWrites = await watchWrites(neighbour);
   watchedSince = performance.now();
@@ -167,9 +166,11 @@ test('if another process uses a port, only that instance fails, with port_taken,
   const foreign = await Promise.all(Array.from({ length: 9 }, (_, at) => listen(agent.ip, next + at)));
   try {
     await apply(cluster, serviceOf('squeezed', { replicas: 3, placement: { max_per_node: 1 } }));
-    const ready = await readyInstances(cluster, 'squeezed', 3, 90_000);
-    const taken = writes.filter((write) => write.path.startsWith('instances/squeezed/') && write.value.includes('port_taken'));
-    assert.ok(taken.length > 0, 'an instance carried the reason port_taken');
+    const ready = await readyInstances(cluster, 'squeezed', 3);
+    const taken = await eventually(cluster, 'an instance with the reason port_taken', () => {
+      const found = writes.filter((write) => write.path.startsWith('instances/squeezed/') && write.value.includes('port_taken'));
+      return found.length > 0 ? found : undefined;
+    });
     assert.deepEqual(
       [...new Set(taken.map((write) => (JSON.parse(write.value) as { node_id: string }).node_id))],
       [agent.nodeId],
@@ -211,15 +212,10 @@ test('with a fixed host port, three nodes run three replicas, the fourth is pend
   const { writes, stop } = await watchWrites(cluster);
   try {
     await apply(cluster, serviceOf('fixed', { replicas: 3 }, { host_port: port, image: 'localhost/demo-app:2' }));
-    await eventually(
-      cluster,
-      'version 2 on every node',
-      async () => {
-        const answers = await Promise.all(cluster.agents.map((agent) => call({ host: agent.ip, port }, 'fixed')));
-        return answers.every((answer) => (JSON.parse(answer.body) as { version: string }).version === '2');
-      },
-      90_000,
-    );
+    await eventually(cluster, 'version 2 on every node', async () => {
+      const answers = await Promise.all(cluster.agents.map((agent) => call({ host: agent.ip, port }, 'fixed')));
+      return answers.every((answer) => (JSON.parse(answer.body) as { version: string }).version === '2');
+    });
     await readyInstances(cluster, 'fixed', 3);
     // The controller updates the rollout shortly after the last instance is ready.
     await eventually(cluster, 'the rollout to be complete', async () => (await statusOf(cluster, 'fixed'))?.rollout?.state === 'complete');
@@ -240,8 +236,8 @@ test('when an agent is lost, its instances are replaced; after its return, exact
   const victim = cluster.agents[2] as AgentHandle;
   const of = async () => (await containers(engine, cluster, 'moving')).filter((c) => c.labels['photoncloud.node'] === victim.nodeId);
   assert.equal((await of()).length, 1, 'one of them is on the node');
-  victim.program.signal('SIGKILL');
-  await victim.program.exited;
+  await victim.program.stop('SIGKILL');
+  await cluster.failNodes(victim.nodeId);
   await eventually(cluster, 'three ready ones on the other nodes', async () => {
     const now = await instances(cluster, 'moving');
     return now.filter((i) => i.state === 'ready' && i.node_id !== victim.nodeId).length === 3;
@@ -265,7 +261,12 @@ test('when an agent is lost, its instances are replaced; after its return, exact
 });
 
 test('an idle cluster writes nothing but heartbeats', async () => {
-  await eventually(neighbour, 'forty seconds to have passed', () => performance.now() - watchedSince > 40_000);
+  // Eight heartbeats take longer than the pause between two full passes.
+  await eventually(
+    neighbour,
+    'eight heartbeats',
+    () => neighbourWrites.writes.filter(({ path }) => path === 'reports/node-1/node').length >= 8,
+  );
   const seconds = (performance.now() - watchedSince) / 1000;
   const writes = [...neighbourWrites.writes];
   const bare = (value: string): string => {
@@ -287,7 +288,6 @@ test('an idle cluster writes nothing but heartbeats', async () => {
   assert.deepEqual(odd, [], 'writes that are no heartbeat of a node');
   assert.ok(writes.filter(({ path }) => path.endsWith('/calls')).length <= 1, 'the seen calls are reported once');
   const beats = writes.filter((write) => write.path.startsWith('reports/') && !isLate(write));
-  assert.ok(beats.length >= 1, 'heartbeats were seen');
   assert.ok(beats.length <= seconds / 5 / 0.8 + 1, `${beats.length} heartbeats in ${seconds} s of a node that sends one every 5 s`);
 });
 
@@ -313,8 +313,7 @@ test('agents on a shared Docker engine touch only the containers of their own no
     const ours = await lifeOf(engine, cluster, 'twin');
     // Each restarted agent checks all containers on the engine once.
     for (const agent of [...cluster.agents, ...neighbour.agents]) {
-      agent.program.signal('SIGKILL');
-      await agent.program.exited;
+      await agent.program.stop('SIGKILL');
       agent.start();
     }
     for (const agent of [...cluster.agents, ...neighbour.agents])

@@ -3,21 +3,20 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster, waitReady } from '#e2e/harness/cluster.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { type Program, startProgram, waitFor } from '#e2e/harness/scratch.ts';
-import { apply, type Manifest, nodesActive, nodesOf, rollOut, shortTimings } from '#e2e/scenarios/support.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { freePort, type Program, waitFor } from '#e2e/harness/scratch.ts';
+import { apply, type Manifest, nodesActive, nodesOf, probing, readyInstances, rollOut } from '#e2e/scenarios/support.ts';
+import { startCtl } from '#e2e/scenarios/followers.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'forward', nodes: 2, firstHost: 207, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'forward', nodes: 2, firstHost: 207, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
-  await rollOut(cluster, web('1'));
-  await waitReady(cluster, 'web', 2);
+  await rollOut(cluster, web(1));
+  await readyInstances(cluster, 'web', 2);
 });
 
 after(() => cluster?.stop());
@@ -29,28 +28,20 @@ createServer((_, answer) => answer.end(process.env.VERSION)).listen(process.env.
 createServer((_, answer) => answer.end('admin')).listen(process.env.ADMIN, process.env.HOST).on('error', () => undefined);
 `;
 /** During an update, two versions run beside each other. */
-const adminPort = (version: string): string => `1820${version}`;
+const adminPorts = { 1: await freePort('0.0.0.0'), 2: await freePort('0.0.0.0') };
 
-const web = (version: string): Manifest => ({
+const web = (version: 1 | 2): Manifest => ({
   name: 'web',
   protocol: 'http',
   ports: { http: 8080 },
   replicas: 2,
-  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: version, ADMIN: adminPort(version) } },
-  health: { type: 'http', path: '/', interval_s: 1 },
-  drain_s: 1,
+  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: `${version}`, ADMIN: `${adminPorts[version]}` } },
+  health: { type: 'http', path: '/', ...probing },
 });
 
 /** Starts the command, and resolves to the local ports. */
 async function forward(...args: string[]): Promise<{ program: Program; ports: number[] }> {
-  const [command, ...first] = commandOf('ctl');
-  const program = startProgram(cluster.scratch, {
-    name: 'ctl',
-    command,
-    args: [...first, 'port-forward', ...args],
-    env: { PHOTONCLOUD_CONFIG: join(cluster.dir, 'ctl.toml'), XDG_STATE_HOME: join(cluster.dir, 'state') },
-    logFile: join(cluster.dir, `forward-${args.join('-').replaceAll(':', '-')}.log`),
-  });
+  const program = startCtl(cluster, 'port-forward', ...args);
   await waitFor('the ports to be open', () => program.log().includes('→') || !program.running());
   return { program, ports: [...program.log().matchAll(/^localhost:(\d+) → /gm)].map(([, port]) => Number(port)) };
 }
@@ -67,24 +58,21 @@ async function ask(port = 0): Promise<string> {
 test('while a service is updated, each new connection works', async () => {
   const { ports, program } = await forward('web');
   const updated = new AbortController();
-  const versions = new Map<string, number>();
+  const versions = new Set([await ask(ports[0])]);
   const asking = (async () => {
-    while (!updated.signal.aborted) {
-      const version = await ask(ports[0]);
-      versions.set(version, (versions.get(version) ?? 0) + 1);
-    }
+    while (!updated.signal.aborted) versions.add(await ask(ports[0]));
   })();
-  await Promise.race([asking, rollOut(cluster, web('2'))]);
-  assert.equal(await ask(ports[0]), '2');
+  await Promise.race([asking, rollOut(cluster, web(2)).then(() => readyInstances(cluster, 'web', 2))]);
   updated.abort();
   await asking;
-  assert.deepEqual([...versions.keys()], ['1', '2']);
+  assert.equal(await ask(ports[0]), '2');
+  assert.deepEqual([...versions], ['1', '2']);
   assert.equal(await program.stop('SIGINT'), 0, program.log());
 });
 
 test('several ports lead to ports of one instance', async () => {
-  const [one] = await waitReady(cluster, 'web', 2);
-  const { ports, program } = await forward(one?.instance_id ?? '', '0:8080', `:${adminPort('2')}`);
+  const [one] = await readyInstances(cluster, 'web', 2);
+  const { ports, program } = await forward(one?.instance_id ?? '', '0:8080', `:${adminPorts[2]}`);
   assert.deepEqual(await Promise.all(ports.map(ask)), ['2', 'admin']);
   assert.equal(await program.stop('SIGINT'), 0, program.log());
 });
@@ -93,7 +81,7 @@ test('errors name the fault: a port in use, unknown names and ports, a service w
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  await apply(cluster, { ...web('1'), name: 'idle', replicas: 0 });
+  await apply(cluster, { ...web(1), name: 'idle', replicas: 0 });
   const cases: [args: string[], code: number, error: RegExp][] = [
     [['web', 'http'], 2, /"http" is not a pair of ports/],
     [['web', String(port)], 1, /could not listen \(EADDRINUSE\)/],

@@ -27,7 +27,7 @@ import { localInstancesOf } from '#plan/node/local-instances.ts';
 import { assignment, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 
 const mb = 1_000_000;
 const store = new MemoryStore(systemClock).client('test');
@@ -56,8 +56,8 @@ const apps: Record<string, (socket: Socket) => void> = {
     };
     more();
   },
-  /** Breaks in the middle of an answer. */
-  broken: (socket) => void socket.write('half', () => setTimeout(() => socket.resetAndDestroy(), 50)),
+  /** Breaks in the middle of an answer, when the client confirms its first half. */
+  broken: (socket) => void socket.once('data', () => socket.resetAndDestroy()).write('half'),
   /** Has ended, and another program has its port. */
   ended: (socket) => void socket.end('your password?'),
 };
@@ -141,7 +141,7 @@ before(async () => {
   controller = await openHttpsListener({
     listen: '127.0.0.1:0',
     context: { cert: own.certPem, key: own.keyPem },
-    timeoutMs: 10_000,
+    timeoutMs: patienceMs,
     most: 256,
     onRequest: (request, response) => relay.handle(request, response),
     onDropped: () => undefined,
@@ -262,7 +262,10 @@ for (const way of ['the agent', 'a controller'] as const)
 
     it('breaks if the app does, so that half an answer does not look complete', async () => {
       const tunnel = await forward(way, 'broken');
-      await assert.rejects(all(dial(tunnel)), /ECONNRESET/);
+      const socket = dial(tunnel);
+      await once(socket, 'data');
+      socket.write('got it');
+      await assert.rejects(all(socket), /ECONNRESET/);
       tunnel.close();
     });
 
@@ -322,7 +325,7 @@ it('a hostile node can not make a controller send a web page or headers of its c
   evil.close();
 });
 
-it('open tunnels end within seconds when their person loses the access', async () => {
+it('open tunnels end when their person loses the access', async () => {
   const ways = ['the agent', 'a controller'] as const;
   await Promise.all(
     ways.map(async (way) => {

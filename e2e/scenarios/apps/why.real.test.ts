@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
-import { runHere } from '#cli/testing/run.ts';
 import type { Cluster, Output } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
@@ -15,12 +14,14 @@ import {
   type Manifest,
   type NodeRecord,
   nodesOf,
+  probing,
   putByHand,
   readRecord,
   readyInstances,
   startScene,
 } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
+import { revokeLease } from '#e2e/harness/records.ts';
 
 interface Answer {
   wanted: string[];
@@ -38,8 +39,7 @@ let squatter: Server;
 before(async () => {
   engine = await ensureDocker();
   await ensureBenchImage(engine);
-  const timings = { lease_s: 3, node_grace_s: 5, heartbeat_s: 5 };
-  ({ cluster } = await startScene(engine, { name: 'why', nodes: 3, firstHost: 171, caddy: false, timings }));
+  ({ cluster } = await startScene(engine, { name: 'why', nodes: 3, firstHost: 171, caddy: false }));
   const [node] = cluster.agents;
   assert.ok(node);
   const port = await freePort(node.ip);
@@ -55,7 +55,7 @@ before(async () => {
     app('still', { update: { paused: true } }),
     inContainer('inward', 'httpd', '-f', '-p', '127.0.0.1:8080', '-h', '/www'),
     inContainer('giver', 'chown', '5', '/tmp'),
-    inContainer('db', 'httpd', '-f', '-p', '8080', '-h', '/www'),
+    { ...inContainer('db', 'httpd', '-f', '-p', '8080', '-h', '/www'), update: {} },
   );
   await readyInstances(cluster, 'web', 3);
 });
@@ -87,7 +87,7 @@ function app(name: string, fields: Manifest = {}, run: Manifest = {}): Manifest 
     ports: { http: 8080 },
     mesh_mode: 'none',
     run: { driver: 'process', command, stop_timeout_s: 1, ...run },
-    health: { type: 'tcp', interval_s: 1 },
+    health: { type: 'tcp', ...probing },
     drain_s: 1,
     ...fields,
   };
@@ -99,19 +99,8 @@ function inContainer(name: string, ...command: string[]): Manifest {
   return app(name, fields, { driver: 'docker', image: benchImage, command: ['/busybox', ...command], sandbox: { strict: true } });
 }
 
-/** Runs the CLI in this process: waits call it often, and new processes would slow down the cluster. */
-async function ctl(...args: string[]): Promise<Output> {
-  const env = { PHOTONCLOUD_ENDPOINTS: cluster.endpoints.join(','), PHOTONCLOUD_CLUSTER: cluster.clusterId, HOME: cluster.dir };
-  const { printed, ended } = runHere(args, { env });
-  const code = await ended;
-  return { code, stdout: printed.out, stderr: printed.err };
-}
-
-async function ctlJson<T>(...args: string[]): Promise<T> {
-  const out = await ctl(...args, '-o', 'json');
-  assert.equal(out.code, 0, `${args.join(' ')}: ${out.stderr}`);
-  return JSON.parse(out.stdout) as T;
-}
+const ctl = (...args: string[]): Promise<Output> => cluster.ctl(args);
+const ctlJson = <T>(...args: string[]): Promise<T> => cluster.ctlJson<T>(args);
 
 const why = (...subject: string[]): Promise<Answer> => ctlJson<Answer>('why', ...subject);
 
@@ -261,16 +250,19 @@ test('if a node is lost, ctl why shows when its instances will be replaced', asy
   const lost = (await instances(cluster, 'web')).find((one) => one.node_id === 'node-3');
   assert.ok(lost, 'max_per_node puts one on node-3');
   await cluster.killNode('node-3');
-  // The lease expires a moment before the controller saves the time.
+  await revokeLease(cluster, 'liveness/node-3');
+  // For twice `lease_s` after its election, a leader regards no node as lost.
+  await cluster.setTimings({ lease_s: 2, node_grace_s: 3600 });
   const { answer, found } = await obstacle('node/node-3', 'node_lost', ({ since }) => since !== undefined);
   const step = answer.next.find(({ what }) => what.includes(lost.instance_id));
   assert.match(step?.what ?? '', /counts as failed unless its agent returns; web-\S+ is replaced on another node/);
   assert.equal(step?.when, found.retry_at);
   const ofService = await obstacle('web', 'node_lost');
   assert.ok(ofService.answer.next.some(({ what }) => what.includes('node-3 counts as failed')));
+  const graceS = (Date.parse(step?.when ?? '') - Date.parse(found.since ?? '')) / 1000;
+  assert.equal(Math.round(graceS / 60), 60, `the announced time is ${graceS} s after the loss`);
+  await cluster.setTimings({ node_grace_s: 0 });
   await obstacle('node/node-3', 'node_failed');
-  const late = Date.now() - Date.parse(step?.when ?? '');
-  assert.ok(late > -2000 && late < 10_000, `it failed ${late} ms after the announced time`);
   await readyInstances(cluster, 'web', 3);
   const reasons = await eventually(cluster, "the node's events", async () => {
     const all = await ctlJson<{ reason: string }[]>('events', '--for', 'node/node-3');

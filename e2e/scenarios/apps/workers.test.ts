@@ -1,14 +1,25 @@
 // A queue worker: a service without ports, which calls others and which nothing calls.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
-import { apply, eventually, type Manifest, nodesActive, nodesOf, rollOut, shortTimings, statusOf } from '#e2e/scenarios/support.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import {
+  apply,
+  eventually,
+  instances,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  probing,
+  readyInstances,
+  rollOut,
+  statusOf,
+} from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'workers', nodes: 2, firstHost: 216, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'workers', nodes: 2, firstHost: 216, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
 });
@@ -32,10 +43,10 @@ setInterval(() => ['queue', 'sender'].forEach(call), 200);
 process.on('SIGTERM', () => { say('SIGTERM'); process.exit(0); });
 `;
 
-const sender = (version: string, program = script): Manifest => ({
+const sender = (version: string): Manifest => ({
   name: 'sender',
   replicas: 2,
-  run: { driver: 'process', command: [process.execPath, '-e', program], env: { VERSION: version } },
+  run: { driver: 'process', command: [process.execPath, '-e', script], env: { VERSION: version }, stop_timeout_s: 300 },
   health: { interval_s: 2 },
 });
 
@@ -50,8 +61,8 @@ async function logsOf(...args: string[]): Promise<string> {
 test('a worker calls another service under its own identity, and is not callable itself', async () => {
   const run = { driver: 'process', command: [process.execPath, '-e', queue] };
   const called = { protocol: 'http', ports: { http: 8080 }, mtls_required: true };
-  await rollOut(cluster, { name: 'queue', ...called, run, health: { interval_s: 1 } }, sender('1'));
-  await waitReady(cluster, 'sender', 2);
+  await rollOut(cluster, { name: 'queue', ...called, run, health: probing }, sender('1'));
+  await readyInstances(cluster, 'sender', 2);
   const text = await eventually(cluster, 'answers', async () => {
     const found = await logs();
     return /queue: 200/.test(found) && /sender: 404/.test(found) ? found : undefined;
@@ -69,7 +80,7 @@ test('a worker in a stack reaches the queue of its stack, and not that of the cl
     driver: 'process',
     command: [process.execPath, '-e', queue.replace("call.headers['x-photoncloud-peer']", "'the queue of mail'")],
   };
-  const own = { stack: 'mail', protocol: 'http', ports: { http: 8080 }, run, health: { interval_s: 1 } };
+  const own = { stack: 'mail', protocol: 'http', ports: { http: 8080 }, run, health: probing };
   await rollOut(cluster, { name: 'mail-queue', ...own }, { ...sender('1'), name: 'mail-sender', stack: 'mail', replicas: 1 });
   await eventually(cluster, 'an answer', async () => (await logsOf('mail-sender')).includes('queue: 200 the queue of mail'));
   assert.doesNotMatch(await logsOf('mail-sender'), /queue: 200 spiffe/);
@@ -78,18 +89,26 @@ test('a worker in a stack reaches the queue of its stack, and not that of the cl
 test('an update replaces workers one after another, and each ends by its stop signal alone', async () => {
   const startedMs = Date.now();
   await rollOut(cluster, sender('2'));
-  await eventually(cluster, 'the old instances to end', async () => (await instancesOf(cluster, 'sender')).length === 2);
+  await eventually(cluster, 'the old instances to end', async () => (await instances(cluster, 'sender')).length === 2);
   // Each of the two runs for two seconds before it counts as ready; the default drain would take 30 s.
   assert.ok(Date.now() - startedMs >= 4000);
   const before = await logs('--previous');
   assert.equal(before.match(/ 1 SIGTERM\n/g)?.length, 2, before.slice(-500));
-  assert.match(await logs('--tail', '5'), / 2 queue: 200 /);
+  await eventually(cluster, 'an answer to a new worker', async () => (await logs('--tail', '5')).includes(' 2 queue: 200 '));
 });
 
-test('a worker that ends after a second fails its rollout with the reason, and the previous ones continue', async () => {
-  const crashing = "setTimeout(() => { console.log('no such queue'); process.exit(3); }, 1000)";
-  const broken = { kind: 'Service', ...sender('3', crashing), update: { deadline_s: 10 } };
-  const applied = await cluster.ctl(['apply', '-f', '-', '--wait=60s'], JSON.stringify(broken));
+test('a worker that ends at its start fails its rollout with the reason, and the previous ones continue', async () => {
+  const broken = {
+    kind: 'Service',
+    ...sender('3'),
+    run: { driver: 'process', command: ['/bin/sh', '-c', 'echo no such queue; exit 3'] },
+    update: { deadline_s: 1 },
+  };
+  await apply(cluster, broken);
+  await eventually(cluster, 'its end', async () =>
+    (await instances(cluster, 'sender')).some(({ reason_code }) => reason_code === 'exited'),
+  );
+  const applied = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], JSON.stringify(broken));
   assert.equal(applied.code, 1, `${applied.stdout}${applied.stderr}`);
   assert.match(applied.stderr, /no such queue/);
   const status = await statusOf(cluster, 'sender');

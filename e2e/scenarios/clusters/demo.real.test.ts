@@ -11,7 +11,7 @@ import { demoPasses } from '#e2e/scenarios/support.ts';
 
 const repository = join(import.meta.dirname, '../../..');
 
-test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and leaves nothing behind', { timeout: 300_000 }, async () => {
+test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and leaves nothing behind', async () => {
   const mark = 'photoncloud-run-demo-';
   const leftovers = () => readdirSync(tmpdir()).filter((name) => name.startsWith(mark));
   const before = leftovers();

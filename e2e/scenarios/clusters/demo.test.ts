@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { createScratch, processesNaming } from '#e2e/harness/scratch.ts';
 import { demoPasses } from '#e2e/scenarios/support.ts';
 
-test('the demo passes all checks on a machine with only Node.js, and leaves nothing behind', { timeout: 300_000 }, async () => {
+test('the demo passes all checks on a machine with only Node.js, and leaves nothing behind', async () => {
   const scratch = await createScratch('bare');
   const [programs, temporary] = [join(scratch.dir, 'bin'), join(scratch.dir, 'tmp')];
   for (const dir of [programs, temporary]) mkdirSync(dir);

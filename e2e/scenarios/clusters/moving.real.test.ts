@@ -4,11 +4,11 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { JobRun, Node } from '#model/generated.ts';
-import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { apply, type Manifest, nodesOf, readRecord, readStore } from '#e2e/scenarios/support.ts';
+import { apply, instances, type Manifest, nodesOf, probing, readRecord, readStore, readyInstances } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let embedded: RunningEtcd;
@@ -30,7 +30,7 @@ const app = "require('node:http').createServer((_, out) => out.end(String(proces
 
 function serviceOf(name: string): Manifest {
   const run = { driver: 'process', command: [process.execPath, '-e', app], stop_timeout_s: 1 };
-  return { name, protocol: 'http', ports: { http: 8080 }, run, health: { type: 'http', path: '/', interval_s: 1 }, drain_s: 1 };
+  return { name, protocol: 'http', ports: { http: 8080 }, run, health: { type: 'http', path: '/', ...probing }, drain_s: 1 };
 }
 
 async function ctl(endpoints: readonly string[], ...args: string[]): Promise<string> {
@@ -41,7 +41,7 @@ async function ctl(endpoints: readonly string[], ...args: string[]): Promise<str
 
 /** The instance of a service, and the process that answers its requests. */
 async function lifeOf(endpoints: readonly string[], service: string): Promise<string> {
-  const [instance] = await waitReady({ clusterId: cluster.clusterId, endpoints }, service, 1, 90_000);
+  const [instance] = await readyInstances({ clusterId: cluster.clusterId, endpoints }, service, 1);
   const pid = await (await fetch(`http://${cluster.agents[0]?.ip}:${instance?.port}/`)).text();
   return `${instance?.instance_id}: ${pid}`;
 }
@@ -65,7 +65,7 @@ test('when the store is copied to etcd, controllers and agents continue there an
   await apply(cluster, serviceOf('web'), job);
   const { id } = await cluster.ctlJson<{ id: string }>(['job', 'run', 'long', '--detach']);
   const before = await lifeOf(embedded.endpoints, 'web');
-  await waitFor('the task to run', async () => (await instancesOf(cluster, 'long')).some(({ state }) => state === 'ready'));
+  await waitFor('the task to run', async () => (await instances(cluster, 'long')).some(({ state }) => state === 'ready'));
 
   await stopController();
   const told = await ctl(embedded.endpoints, 'store', 'copy', '--to', etcd.endpoints.join());
@@ -135,7 +135,7 @@ test('if a backup is restored without a new epoch, no program trusts the store a
   await acts(endpoints, 'later');
   await waitFor('the change to be marked', async () => (await marked()) !== before);
   const web = await lifeOf(endpoints, 'web');
-  const [later] = await waitReady(place, 'later', 1);
+  const [later] = await readyInstances(place, 'later', 1);
   const answer = async (): Promise<string> => (await fetch(`http://${cluster.agents[0]?.ip}:${later?.port}/`)).text();
   const pid = await answer();
   const { revision } = await readStore(place, '');

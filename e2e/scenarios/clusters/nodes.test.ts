@@ -1,19 +1,20 @@
-// Trust between nodes and controllers: a controller that was added after the node joined, and a second agent with a copy of the data
-// directory.
+// Trust between nodes and controllers: a controller that was added after the node joined, a second agent with a copy of the data
+// directory, and a lease that expires.
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, type Manifest, nodesActive, nodesOf, readRecord, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, eventually, type Manifest, nodesActive, nodesOf, probing, readRecord, readyInstances } from '#e2e/scenarios/support.ts';
+import { revokeLease } from '#e2e/harness/records.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  const options = { nodes: 1, controllers: 2, firstHost: 201, caddy: false, timings: shortTimings };
+  const options = { nodes: 1, controllers: 2, firstHost: 201, caddy: false };
   cluster = await startCluster({ name: 'nodes', ...options });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
@@ -26,8 +27,7 @@ const app = (name: string): Manifest => ({
   protocol: 'http',
   ports: { http: 8080 },
   run: { driver: 'process', command: [process.execPath, join(import.meta.dirname, '../../../examples/app/server.mjs')], stop_timeout_s: 1 },
-  health: { type: 'http', path: '/healthz', interval_s: 1 },
-  drain_s: 4,
+  health: { type: 'http', path: '/healthz', ...probing },
 });
 
 test("if a node's only configured controller is dead, new services get certificates from another controller", async () => {
@@ -38,16 +38,16 @@ test("if a node's only configured controller is dead, new services get certifica
   const config = join(cluster.dir, `${agent.nodeId}.toml`);
   writeFileSync(config, readFileSync(config, 'utf8').replace(/^api = .*$/m, `api = "${known.apiUrl}"`));
   rmSync(join(agent.dataDir, 'state/controllers.json'), { force: true });
-  await known.program.stop('SIGKILL');
+  await known.kill();
   agent.start();
   await apply(cluster, app('late'));
-  await waitReady(cluster, 'late', 1);
+  await readyInstances(cluster, 'late', 1);
   assert.ok(!readFileSync(config, 'utf8').includes(later.apiUrl));
 });
 
 test('an agent with a copied data directory exits and names both agents; the running agent keeps its apps', async () => {
   const agent = first(cluster.agents);
-  const instance = first(await waitReady(cluster, 'late', 1));
+  const instance = first(await readyInstances(cluster, 'late', 1));
   const [dataDir, config] = [join(cluster.dir, 'copy'), join(cluster.dir, 'copy.toml')];
   cpSync(agent.dataDir, dataDir, { recursive: true, filter: (path) => !path.endsWith('.sock') });
   const text = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8').replaceAll(agent.dataDir, dataDir);
@@ -71,8 +71,22 @@ test('an agent with a copied data directory exits and names both agents; the run
     told.details.problem,
     new RegExp(`^refused a copy of this node's agent: agent .*boot ${boot}\\); the original is agent .*boot ${boot}\\)$`),
   );
-  const [same] = await waitReady(cluster, 'late', 1);
+  const [same] = await readyInstances(cluster, 'late', 1);
   assert.equal(same?.instance_id, instance.instance_id);
   const liveness = await readRecord<{ claims?: boolean }>(cluster, `liveness/${agent.nodeId}`);
   assert.equal(liveness?.claims, undefined);
+});
+
+// The only scenario with a short lease. If the lease expires early, the result is the same.
+test('when the lease of a killed agent expires, its node fails', async () => {
+  const agent = first(cluster.agents);
+  const liveness = `liveness/${agent.nodeId}`;
+  await agent.program.stop();
+  await revokeLease(cluster, liveness);
+  await cluster.setTimings({ lease_s: 2, node_grace_s: 3600 });
+  agent.start();
+  await eventually(cluster, 'the short lease', () => readRecord(cluster, liveness));
+  await agent.program.stop('SIGKILL');
+  await cluster.setTimings({ node_grace_s: 0 });
+  await eventually(cluster, 'the node to fail', async () => (await readRecord(cluster, `nodes/${agent.nodeId}`))?.['state'] === 'failed');
 });

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
 import { RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
-import { identityIn, type Output, run, waitReady } from '#e2e/harness/cluster.ts';
+import { identityIn, type Output, run } from '#e2e/harness/cluster.ts';
 import { commandOf, programDir } from '#e2e/harness/programs.ts';
 import { type Identity, readRecord, readStore } from '#e2e/harness/records.ts';
 import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
-import { call } from '#e2e/scenarios/support.ts';
+import { call, probing, readyInstances } from '#e2e/scenarios/support.ts';
 
 const ip = '127.0.1.1';
 const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8');
@@ -31,7 +31,11 @@ function commandsOf(heading: string): string[] {
   );
 }
 
-const environment = (): Record<string, string> => ({ HOME: scratch.dir, ...(existsSync(config) && { PHOTONCLOUD_CONFIG: config }) });
+const environment = (): Record<string, string> => ({
+  HOME: scratch.dir,
+  PHOTONCLOUD_TIMEOUT: '300s',
+  ...(existsSync(config) && { PHOTONCLOUD_CONFIG: config }),
+});
 
 const ctl = (args: string[], input = ''): Promise<Output> => {
   const [command, ...first] = commandOf('ctl');
@@ -136,10 +140,10 @@ test('a service is refused by another one until a policy allows the call', async
     protocol: 'http',
     ports: { http: 8080 },
     run: { driver: 'process', command: [process.execPath, '-e', app], stop_timeout_s: 1 },
-    health: { type: 'http', path: '/', interval_s: 1 },
+    health: { type: 'http', path: '/', ...probing },
   });
   await done(['apply', '-f', '-', '--wait=300s'], ['front', 'back'].map((name) => JSON.stringify(serviceOf(name))).join('\n---\n'));
-  for (const name of ['front', 'back']) await waitReady(cluster, name, 1);
+  for (const name of ['front', 'back']) await readyInstances(cluster, name, 1);
   const { records } = await readStore(cluster, 'assignments/node-1/front/');
   const [assignment] = [...records.values()].map((text) => JSON.parse(text) as { app: { addr: string }; mesh: { control: number } });
   assert.ok(assignment);

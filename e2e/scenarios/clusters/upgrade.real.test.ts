@@ -8,7 +8,7 @@ import { commandOf } from '#e2e/harness/programs.ts';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { kernelProcess } from '#runtime/system/procfs.ts';
-import { endOf, first } from '#e2e/scenarios/killing.ts';
+import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
@@ -21,7 +21,6 @@ import {
   policyOf,
   readyInstances,
   serviceOf,
-  shortTimings,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
 
@@ -34,7 +33,7 @@ let cluster: Cluster;
 before(async () => {
   store = await startStore({}, 'chainfire');
   const { endpoints } = store;
-  cluster = await startCluster({ name: 'upgrade', nodes: 1, controllers: 2, firstHost: 211, timings: shortTimings, endpoints });
+  cluster = await startCluster({ name: 'upgrade', nodes: 1, controllers: 2, firstHost: 211, endpoints });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const front = serviceOf('front', { routes: [{ host }] }, demo({ UPSTREAM: 'back' }));
@@ -92,7 +91,7 @@ test('no call fails when an agent replaces its sidecar with a new program', asyn
   copyFileSync(program ?? '', next);
   writeFileSync(config, readFileSync(config, 'utf8').replace(program ?? '', next));
   await failsNothing(async () => {
-    assert.equal(await endOf(agent.program, 'SIGTERM'), 0);
+    assert.equal(await agent.program.stop('SIGTERM'), 0);
     agent.start();
     await eventually(cluster, 'another sidecar', () => ![undefined, former].includes(sidecar()));
   });
@@ -111,7 +110,7 @@ test('no call fails when an operator ends a sidecar and the agent replaces it', 
 test('no call fails when an agent restarts', async () => {
   const agent = first(cluster.agents);
   await failsNothing(async () => {
-    assert.equal(await endOf(agent.program, 'SIGTERM'), 0);
+    assert.equal(await agent.program.stop('SIGTERM'), 0);
     agent.start();
     await eventually(cluster, 'the agent to be ready', async () => (await fetch(`${agent.healthUrl}/readyz`)).ok);
   });
@@ -120,7 +119,7 @@ test('no call fails when an agent restarts', async () => {
 test('no call fails when controllers restart one after another', () =>
   failsNothing(async () => {
     for (const controller of cluster.controllers) {
-      assert.equal(await endOf(controller.program, 'SIGTERM'), 0);
+      assert.equal(await controller.program.stop('SIGTERM'), 0);
       controller.start();
       await eventually(cluster, 'the controller to be back', async () => (await fetch(`${controller.healthUrl}/readyz`)).ok);
     }

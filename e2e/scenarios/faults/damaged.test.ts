@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, instancesOf, startCluster, waitReady } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { damages } from '#e2e/harness/damage.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
 import { pidsOf } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, nodesOf, readRecord, serviceOf, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, eventually, instances, nodesOf, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'damaged', nodes: 1, firstHost: 71, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'damaged', nodes: 1, firstHost: 71, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
 });
 after(() => cluster?.stop());
@@ -30,20 +30,21 @@ function keptBelow(dir: string): string[] {
 
 /** Pids of the app's processes. */
 async function pidsOfApp(service: string): Promise<number[]> {
-  const [instance] = await instancesOf(cluster, service);
+  const [instance] = await instances(cluster, service);
   return processesNaming(`/processes/app-${instance?.instance_id}.json`);
 }
 
 for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
-  test(`if all saved files are damaged (${damage}), running apps continue and new services start`, { timeout: 240_000 }, async () => {
+  test(`if all saved files are damaged (${damage}), running apps continue and new services start`, async () => {
     const [[agent], [controller]] = [cluster.agents, cluster.controllers];
     assert.ok(agent && controller);
     await apply(cluster, appOf(`before-${at}`));
-    await waitReady(cluster, `before-${at}`, 1);
+    await readyInstances(cluster, `before-${at}`, 1);
     const pids = await pidsOfApp(`before-${at}`);
     assert.equal(pids.length, 1);
 
-    for (const { program } of [agent, controller]) await program.stop('SIGKILL');
+    await agent.program.stop('SIGKILL');
+    await controller.kill();
     for (const pid of pidsOf(agent, 'mesh-agent')) process.kill(pid, 'SIGKILL');
     const files = [...keptBelow(agent.dataDir), ...keptBelow(join(cluster.dir, 'controller-1'))];
     for (const path of files) breaks(path);
@@ -51,8 +52,8 @@ for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
     agent.start();
 
     await apply(cluster, appOf(`after-${at}`));
-    await waitReady(cluster, `after-${at}`, 1);
-    await waitReady(cluster, `before-${at}`, 1);
+    await readyInstances(cluster, `after-${at}`, 1);
+    await readyInstances(cluster, `before-${at}`, 1);
     assert.deepEqual(await pidsOfApp(`before-${at}`), pids, 'it still runs');
     const told = await eventually(cluster, 'the event', () => readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'));
     assert.match(String(told['message']), worded(/kept as/));

@@ -39,7 +39,6 @@ before(async () => {
     name: 'disk',
     nodes: 2,
     caddy: false,
-    timings: { lease_s: 10, node_grace_s: 10, heartbeat_s: 5 },
     places: [
       { ip: '127.0.0.101', enter: [], docker: engine },
       { ip: '127.0.0.102', enter: [], docker: small },
@@ -95,7 +94,7 @@ test('if a pull fills the disk, running apps continue, and the node gets no new 
   await readyInstances(cluster, 'before', 2);
 
   await small.resizeDisk(1024 * mebibyte);
-  await readyInstances(cluster, 'large', 1, 150_000);
+  await readyInstances(cluster, 'large', 1);
   await eventually(cluster, 'the condition to be gone', async () => !(await diskFull()));
   await apply(cluster, benchService('afterwards', { replicas: 2 }));
   await readyInstances(cluster, 'afterwards', 2);

@@ -9,7 +9,7 @@ import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
-import { endOf, first, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
+import { first, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
@@ -122,7 +122,7 @@ async function killedAt(agent: AgentHandle, kind: NodeActionKind, about: string,
   const from = statSync(agent.program.logFile).size;
   await what();
   await doneOf(agent, from, kind, about);
-  await endOf(agent.program, 'SIGKILL');
+  await agent.program.stop('SIGKILL');
   agent.start();
   killed.add(kind);
 }
@@ -143,7 +143,7 @@ async function gone(service: string, what: string): Promise<void> {
   });
 }
 
-const only: Manifest = { placement: { constraints: ['zone==b'] }, drain_s: 3 };
+const only: Manifest = { placement: { constraints: ['zone==b'] } };
 
 test("an agent killed at any step of a service's start or removal leaves no duplicate or orphaned container", async () => {
   const nameOf = (kind: NodeActionKind) => `up-${kind.replaceAll('_', '-')}`;
@@ -214,7 +214,7 @@ test('an agent killed after it removes old certificates keeps and uses the curre
       // Like an agent that was killed after it wrote the key and before it wrote the certificate.
       mkdirSync(`${dirname(current)}/${'0'.repeat(64)}`, { mode: 0o700 });
       writeFileSync(`${dirname(current)}/${'0'.repeat(64)}/key.pem`, 'a key', { mode: 0o600 });
-      await endOf(node2.program, 'SIGKILL');
+      await node2.program.stop('SIGKILL');
       node2.start();
     });
     await scene.healthy(node2);
@@ -229,7 +229,7 @@ test('an agent killed while its mesh isolation changes keeps exactly one sidecar
   const alone = shared.replace('[mesh]\n', '[mesh]\nisolation = "service"\n');
   assert.notEqual(alone, shared);
   const restartWith = (config: string) => async () => {
-    await endOf(node2.program, 'SIGTERM');
+    await node2.program.stop('SIGTERM');
     writeFileSync(file, config);
     node2.start();
   };

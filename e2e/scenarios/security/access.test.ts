@@ -3,24 +3,14 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { SeenCalls } from '#model/generated.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import {
-  apply,
-  call,
-  eventually,
-  nodesActive,
-  nodesOf,
-  readStore,
-  readyInstances,
-  serviceOf,
-  shortTimings,
-} from '#e2e/scenarios/support.ts';
+import { apply, call, eventually, nodesActive, nodesOf, readStore, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 
 const app = `require('node:http').createServer((req, res) => res.end('ok')).listen(process.env.PORT, process.env.HOST ?? '127.0.0.1')`;
 
 let cluster: Cluster;
 
 before(async () => {
-  const options = { nodes: 2, firstHost: 221, caddy: false, timings: shortTimings };
+  const options = { nodes: 2, firstHost: 221, caddy: false };
   cluster = await startCluster({ name: 'access', environment: 'prod', ...options });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
@@ -49,7 +39,7 @@ async function seenCalls(): Promise<string[]> {
 
 test('with the suggested policies, mesh_access: deny refuses only calls that were not seen', async () => {
   await eventually(cluster, 'a call of front', async () => (await callBack('front')) === 200);
-  await eventually(cluster, 'the report of the call', async () => (await seenCalls()).length > 0, 240_000);
+  await eventually(cluster, 'the report of the call', async () => (await seenCalls()).length > 0);
   assert.deepEqual(await seenCalls(), ['front → back on node-2']);
 
   const suggested = await cluster.ctl(['policy', 'suggest']);

@@ -25,6 +25,7 @@ import {
   lifeOf,
   type Manifest,
   policyOf,
+  probing,
   readRecord,
   readyInstances,
   rollOut,
@@ -76,7 +77,7 @@ function services(replicas: number): Manifest[] {
   return [
     serviceOf('back', { ...onEach, routes: [{ host: 'back.example', path: '/' }] }),
     serviceOf('front', { replicas: Math.min(1, replicas) }),
-    serviceOf('tool', { ...onEach, health: { type: 'tcp', interval_s: 1 } }, process),
+    serviceOf('tool', { ...onEach, health: { type: 'tcp', ...probing } }, process),
   ];
 }
 
@@ -177,7 +178,7 @@ function fromFront(url: string): Promise<string> {
 /** Status of a call by a process of this user. */
 function fromUser(uid: number, url: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn('curl', ['-s', '-o', '/dev/null', '-m', '5', '-w', '%{http_code}', url], {
+    const child = spawn('curl', ['-s', '-o', '/dev/null', '-w', '%{http_code}', url], {
       uid,
       gid: uid,
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -219,7 +220,7 @@ test('a process calls by the virtual address, and only if its user belongs to a 
 /** Exit code of curl: 7 if the connection is refused. */
 function curl(url: string, uid: number): Promise<number | null> {
   return new Promise((resolve, reject) => {
-    const child = spawn('curl', ['-s', '-o', '/dev/null', '-m', '2', url], { uid, gid: uid, stdio: 'ignore' });
+    const child = spawn('curl', ['-s', '-o', '/dev/null', url], { uid, gid: uid, stdio: 'ignore' });
     child.once('error', reject).once('close', resolve);
   });
 }
@@ -273,7 +274,7 @@ test('after a change of service_range, running containers find the new addresses
 
 test('node leave removes the rules', async () => {
   await apply(cluster, ...services(0));
-  const left = await cluster.ctl(['node', 'leave', agent.nodeId, '--wait', '60s']);
+  const left = await cluster.ctl(['node', 'leave', agent.nodeId, '--wait=300s']);
   assert.equal(left.code, 0, left.stderr);
   await eventually(cluster, 'the end of the rules', async () => !(await hasTable()));
 });

@@ -20,7 +20,7 @@ import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/clust
 import { isHermetic } from '#e2e/harness/real-parts.ts';
 import { key } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, eventually, type Instance, nodesActive, nodesOf, readyInstances, shortTimings } from '#e2e/scenarios/support.ts';
+import { apply, eventually, type Instance, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
 import { callWith, denied, held, rootsOf, securedEndpoints, storeAs } from './stolen.ts';
 
 const app = `require('node:http').createServer((req, res) => res.end('ok')).listen(process.env.PORT, process.env.HOST ?? '127.0.0.1')`;
@@ -29,7 +29,7 @@ const serviceAt = (name: string, placement: object, more: object = {}) => ({
   name,
   protocol: 'http',
   ports: { http: 8080 },
-  health: { type: 'http', path: '/', interval_s: 1 },
+  health: { type: 'http', path: '/', ...probing },
   run,
   placement,
   ...more,
@@ -49,9 +49,7 @@ let own: Instance;
 let web: Instance;
 
 before(async () => {
-  // The move to TLS takes seconds. A node that is lost meanwhile would change the placement.
-  const timings = { ...shortTimings, lease_s: 30 };
-  const options = { nodes: 2, firstHost: 241, caddy: false, timings };
+  const options = { nodes: 2, firstHost: 241, caddy: false };
   cluster = await startCluster({ name: 'lost', environment: 'prod', ...options });
   lost = first(cluster.agents.slice(1));
   await apply(cluster, ...nodesOf(cluster));

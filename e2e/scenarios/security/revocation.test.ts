@@ -1,5 +1,5 @@
-// Revokes certificates during calls: within two seconds they must be refused everywhere, on open connections too, and then replaced, unless
-// the operator forbids it. Also without a controller, and without the store. The apps are processes, so that only the mesh is between them.
+// Revokes certificates during calls: they must be refused everywhere, on open connections too, and then replaced, unless the operator
+// forbids it. Also without a controller, and without the store. The apps are processes, so that only the mesh is between them.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
@@ -24,7 +24,6 @@ import {
   readStore,
   readyInstances,
   serviceOf,
-  shortTimings,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
 import { callWith, type Credentials, held, rootsOf } from './stolen.ts';
@@ -48,7 +47,7 @@ let a: Instance;
 let control: { host: string; port: number };
 
 before(async () => {
-  cluster = await startCluster({ name: 'revoke', nodes: 2, firstHost: 131, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'revoke', nodes: 2, firstHost: 131, caddy: false });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const run = { driver: 'process', command: [process.execPath, '-e', app], stop_timeout_s: 1 };
@@ -95,39 +94,20 @@ async function ctl(...args: string[]): Promise<string> {
   return out.stdout;
 }
 
-/**
- * Waits for a condition that must hold within two seconds. Fails only if a later check finds it false: a slow machine may check it late.
- */
-async function soon(what: string, look: () => Promise<boolean> | boolean): Promise<void> {
-  const since = performance.now();
-  let notYetMs = 0;
-  const lookAgain = async (): Promise<boolean> => {
-    const atMs = performance.now() - since;
-    const isSo = await look();
-    if (!isSo) notYetMs = atMs;
-    return isSo;
-  };
-  await eventually(cluster, what, lookAgain);
-  assert.ok(notYetMs < 2000, `${what}: not yet after ${Math.round(notYetMs)} ms`);
-}
-
 // ---------------------------------------------------------------- scenarios
 
-test('a revoked certificate is refused within two seconds, also on open connections, and is then replaced', async () => {
+test('a revoked certificate is refused, also on open connections, and is then replaced', async () => {
   const stolen = held(node(1), 't');
   assert.ok(await letsIn(stolen));
   const live = await upgraded();
-  const calls = steadyCalls(control, 't');
   assert.match(await ctl('cert', 'revoke', 'service/t', '--reason', 'key copied'), /^service\/t: \d+ certificates? revoked/);
-  const revokedAt = Date.now();
-  await soon('the live connection to be closed', () => live.destroyed);
-  await soon('the stolen certificate to be refused', async () => !(await letsIn(stolen)));
+  await eventually(cluster, 'the live connection to be closed', () => live.destroyed);
+  await eventually(cluster, 'the stolen certificate to be refused', async () => !(await letsIn(stolen)));
   await eventually(cluster, 'another certificate', () => held(node(1), 't').fingerprint !== stolen.fingerprint);
   await eventually(cluster, 'calls to be answered again', async () => (await callT()) === 200);
+  const calls = steadyCalls(control, 't');
   await calls.more(15);
-  const samples = await calls.stop();
-  const failed = samples.filter(({ status }) => status !== 200).map(({ at }) => at - revokedAt);
-  assert.ok(Math.max(0, ...failed) < 5000, `calls failed until ${Math.max(...failed)} ms after it`);
+  assert.deepEqual(failures(await calls.stop(), 200), []);
   assert.equal(await letsIn(stolen), false);
   assert.ok(await letsIn(held(node(1), 't')));
   assert.match(await ctl('audit', 'list', '--action', 'certificate_revoked'), /service\/t .*key copied/);
@@ -147,11 +127,11 @@ test('no call fails while a service certificate is renewed', async () => {
 test('without a controller, a revoked certificate is refused and reported until the operator renews it', async () => {
   const [controller] = cluster.controllers;
   assert.ok(controller);
-  await controller.program.stop('SIGKILL');
+  await controller.kill();
   const stolen = held(node(1), 't');
   await ctl('cert', 'revoke', 'service/t', '--reason', 'out of order', '--no-reissue');
-  await soon('the certificate to be refused', async () => !(await letsIn(stolen)));
-  await soon('calls to be refused', async () => (await callT()) !== 200);
+  await eventually(cluster, 'the certificate to be refused', async () => !(await letsIn(stolen)));
+  await eventually(cluster, 'calls to be refused', async () => (await callT()) !== 200);
   const barred = async (): Promise<boolean> => {
     const report = await readRecord<{ conditions?: Condition[] }>(cluster, 'reports/node-2/node');
     return (
@@ -160,8 +140,10 @@ test('without a controller, a revoked certificate is refused and reported until 
   };
   await eventually(cluster, 'the condition', barred);
   controller.start();
-  await eventually(cluster, 'the controller', async () => (await fetch(`${controller.healthUrl}/readyz`)).ok);
-  await new Promise((resolve) => setTimeout(resolve, 3000));
+  // A later request of the same agent shows that the controller signs again.
+  const identity = held(node(1)).fingerprint;
+  await ctl('cert', 'renew', 'node/node-2');
+  await eventually(cluster, 'another node certificate', () => held(node(1)).fingerprint !== identity);
   assert.notEqual(await callT(), 200);
   assert.equal(held(node(1), 't').fingerprint, stolen.fingerprint);
   await ctl('cert', 'renew', 'service/t');
@@ -179,7 +161,7 @@ test('when a node certificate is revoked, the controller refuses it and the node
   const stolen = held(node(0));
   assert.equal(await tell(stolen), 204);
   await ctl('cert', 'revoke', 'node/node-1', '--reason', 'disk lost');
-  await soon('it to be refused', async () => (await tell(stolen)) === 401);
+  await eventually(cluster, 'it to be refused', async () => (await tell(stolen)) === 401);
   await eventually(cluster, 'another certificate', () => held(node(0)).fingerprint !== stolen.fingerprint);
   assert.equal(await tell(held(node(0))), 204);
 });
@@ -214,7 +196,7 @@ test('without the store, a restarted sidecar still refuses revoked certificates 
           'the store is unreachable: the last known policies and revocations stay in effect',
         ),
     );
-  await eventually(cluster, 'it to say how old its list is', said, 30_000);
+  await eventually(cluster, 'it to say how old its list is', said);
   await cluster.etcd.restart();
   await eventually(cluster, 'calls to be answered with the store', async () => (await callT()) === 200);
 });

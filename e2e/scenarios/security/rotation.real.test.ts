@@ -5,7 +5,6 @@ import { after, before, test, type TestContext } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { startCluster } from '#e2e/harness/cluster.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
-import { endOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   eventually,
@@ -14,12 +13,12 @@ import {
   nodesActive,
   nodesOf,
   policyOf,
+  probing,
   readRecord,
-  readStore,
   readyInstances,
-  shortTimings,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
+import { leaderOf } from '#e2e/scenarios/killing.ts';
 
 const leafS = Number(process.env['LEAF_S'] ?? 30);
 const forMs = 1000 * Number(process.env['ROTATION_S'] ?? 0);
@@ -40,14 +39,14 @@ http.createServer((req, res) => {
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'rotation', nodes: 2, controllers: 2, firstHost: 141, caddy: false, timings: shortTimings, leafS });
+  cluster = await startCluster({ name: 'rotation', nodes: 2, controllers: 2, firstHost: 141, caddy: false, leafS });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const on = (zone: string, env: Record<string, string> = {}): Manifest => ({
     protocol: 'http',
     ports: { http: 8080 },
     run: { driver: 'process', command: [process.execPath, '-e', app], env, stop_timeout_s: 1 },
-    health: { type: 'http', path: '/healthz', interval_s: 1 },
+    health: { type: 'http', path: '/healthz', ...probing },
     placement: { constraints: [`zone==${zone}`] },
   });
   await apply(
@@ -80,12 +79,8 @@ async function authorities(): Promise<Authority[]> {
 
 /** Kills the leader during its work, and starts it again. */
 async function killLeader(): Promise<void> {
-  // A controller that was just killed keeps the lead until its lease expires.
-  const leader = await eventually(cluster, 'a controller that lives to lead', async () => {
-    const name = (await readStore(cluster, 'controller/leader')).records.get('controller/leader');
-    return cluster.controllers.find(({ program }) => name?.endsWith(`:${program.pid}`));
-  });
-  await endOf(leader.program, 'SIGKILL');
+  const leader = await leaderOf(cluster);
+  await leader.kill();
   leader.start();
 }
 

@@ -9,17 +9,7 @@ import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/clust
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import {
-  apply,
-  call,
-  eventually,
-  failures,
-  nodesActive,
-  nodesOf,
-  readyInstances,
-  shortTimings,
-  steadyCalls,
-} from '#e2e/scenarios/support.ts';
+import { apply, call, eventually, failures, nodesActive, nodesOf, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
 
 const sidecarUid = 65_901;
 /** Calls db through the local port 80 of the sidecar. */
@@ -34,7 +24,7 @@ const serviceOf = (name: string, app: string, env: Record<string, string> = {}, 
   protocol: 'http',
   ports: { http: 8080 },
   run: { driver: 'process', command: [process.execPath, '-e', app], env, stop_timeout_s: 1 },
-  health: { type: 'http', path: '/healthz', interval_s: 1 },
+  health: { type: 'http', path: '/healthz', ...probing },
   ...more,
 });
 
@@ -47,7 +37,7 @@ let file: string;
 
 before(async () => {
   engine = await ensureDocker();
-  cluster = await startCluster({ name: 'sidecar-user', nodes: 1, firstHost: 251, caddy: false, timings: shortTimings });
+  cluster = await startCluster({ name: 'sidecar-user', nodes: 1, firstHost: 251, caddy: false });
   agent = first(cluster.agents);
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);

@@ -9,6 +9,7 @@ import { openEtcd } from '#store/etcd/client.ts';
 import type { AgentHandle, Cluster } from '#e2e/harness/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import type { Instance } from '#e2e/scenarios/support.ts';
+import { patienceMs } from '#e2e/harness/scratch.ts';
 
 export interface Credentials {
   fingerprint: string;
@@ -49,7 +50,7 @@ export const denied = (call: Promise<unknown>): Promise<void> =>
 /** Calls an instance at the port of its sidecar. Returns the status, or 0 if the sidecar refuses the caller. */
 export function callWith({ cert, key }: Partial<Credentials>, { ip, mesh_port: port = 0, service }: Instance): Promise<number> {
   return new Promise((resolve) => {
-    const socket = connectTls({ host: ip, port, cert, key, rejectUnauthorized: false, timeout: 5000 });
+    const socket = connectTls({ host: ip, port, cert, key, rejectUnauthorized: false, timeout: patienceMs });
     let said = '';
     socket.once('secureConnect', () => socket.write(`GET / HTTP/1.1\r\nHost: ${service}\r\nConnection: close\r\n\r\n`));
     socket.setEncoding('utf8').on('data', (text: string) => (said += text));

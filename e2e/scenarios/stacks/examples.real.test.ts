@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type { Service } from '#model/generated.ts';
-import { endOf, first, pidsOf } from '#e2e/scenarios/killing.ts';
+import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import { eventually, instances, lifeOf, type Scene } from '#e2e/scenarios/support.ts';
 import { deploy, reachEachOther, remove, startStacks } from './example.ts';
 
@@ -47,7 +47,7 @@ async function restartPrograms({ cluster, engine }: Scene): Promise<void> {
   const sidecars = cluster.agents.map((agent) => first(pidsOf(agent, 'mesh-agent')));
   for (const pid of sidecars) process.kill(pid, 'SIGTERM');
   const parts = [...cluster.controllers, ...cluster.agents];
-  await Promise.all(parts.map(({ program }) => endOf(program, 'SIGTERM')));
+  await Promise.all(parts.map(({ program }) => program.stop()));
   await engine.restart();
   for (const part of parts) part.start();
   await eventually(cluster, 'all programs to run again', async () => {

@@ -8,6 +8,7 @@ import { memory } from './memory.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
 import { type Figure, report } from './report.ts';
+import { revocation } from './revocation.ts';
 import { rolling } from './rolling.ts';
 import { simulation } from './simulation.ts';
 
@@ -24,6 +25,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   convergence: () => convergence(isTraced),
   failover,
   rolling,
+  revocation,
 };
 
 const asked = process.argv.slice(2).filter((argument) => argument !== '--trace');

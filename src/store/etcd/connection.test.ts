@@ -4,12 +4,13 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { PhotonError } from '#model/errors.ts';
 import { EtcdConnection } from './connection.ts';
+import { EtcdWatch } from './watch.ts';
 
 const options = { what: 'get', where: '', attemptMs: 5000 };
 const refuse = (): Promise<never> => Promise.reject(Object.assign(new Error('14 UNAVAILABLE: connect ECONNREFUSED'), { code: 14 }));
 
 function open(context: TestContext) {
-  context.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  context.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'] });
   context.mock.method(performance, 'now', () => Date.now());
   const reports: string[] = [];
   const contact = {
@@ -55,4 +56,13 @@ test('an unanswered call is reported once, with the cause, and so is the recover
   answer.resolve();
   await hanging;
   assert.deepEqual(reports.slice(1), ['again', 'no answer yet', 'again']);
+});
+
+test('if the store stays silent, a client with only a watch reports it', async (context) => {
+  const { connection, reports, advance } = open(context);
+  context.mock.method(connection.stream().client.watchClient, 'watch', () => new Promise(() => undefined));
+  const watch = new EtcdWatch(connection, 'a/', 1, { onEvents: () => undefined, onEnd: () => undefined }, () => undefined);
+  context.after(() => watch.cancel());
+  await advance(7010);
+  assert.deepEqual(reports, ['http://127.0.0.1:1: watch: timed out']);
 });

@@ -4,7 +4,7 @@
 // which can be far ahead of the events (mvcc/watcher_group.go), so it is not used.
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
 import type { WatchEvent, WatchHandlers } from '#runtime/ports.ts';
-import { asPhotonError, type PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { EtcdConnection } from './connection.ts';
 import { keyValue, rangeRequest, revisionNumber } from './convert.ts';
 import { storeError } from './errors.ts';
@@ -32,6 +32,7 @@ export class EtcdWatch {
   /** The last revision that was delivered, or that contains nothing for this watch. */
   #revision: number;
   #silent = 0;
+  #isCreated = false;
   #stream: Stream | undefined;
   #parts: IEvent[] = [];
   #over = false;
@@ -93,6 +94,7 @@ export class EtcdWatch {
   }
 
   #created(revision: number): void {
+    this.#isCreated = true;
     this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay silent for long.
@@ -131,6 +133,7 @@ export class EtcdWatch {
   /** Counts ticks, not time: a blocked event loop causes one tick only, and reads waiting responses first. */
   #tick(): void {
     this.#silent++;
+    if (!this.#isCreated) this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
     if (this.#silent >= silentTicks) {
       this.#source.failed();
       this.#end('lost', `no answer from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);

@@ -3,12 +3,12 @@ import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
-import { identity } from './identity.ts';
+import { identity } from './certificates/identity.ts';
 import { memory } from './memory.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
 import { type Figure, report } from './report.ts';
-import { revocation } from './revocation.ts';
+import { revocation } from './certificates/revocation.ts';
 import { rolling } from './rolling.ts';
 import { simulation } from './simulation.ts';
 

@@ -25,7 +25,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { commit } from '#store/commit.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { type Figure, median } from './report.ts';
+import { type Figure, median } from '#bench/report.ts';
 
 const clusterId = 'bench';
 const nodes = 500;

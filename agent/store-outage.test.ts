@@ -80,7 +80,7 @@ test('with a store that answers after ten seconds, nothing is restarted, and new
     assert.deepEqual(bed.units(), ['web-0 running', 'web-1 running']);
     assert.equal(bed.host.gate.counts.get('engine.start'), 2);
     assert.equal(bed.host.gate.counts.get('engine.stop') ?? 0, 0);
-  }, 2));
+  }));
 
 for (const [what, byMs] of [
   ['an hour ahead', 3_600_000],

@@ -55,6 +55,15 @@ test('keeps a lease alive for hours, and on disk', async () => {
   assert.ok(await store.leaseTimeToLive(lease));
 });
 
+test('a lease survives a store that needs two thirds of its duration for each answer', async () => {
+  const { clock, store, heard, options } = setUp();
+  store.faults.delayMs = 5000;
+  const holder = holdLease(store, options);
+  await clock.advance(3_600_000);
+  assert.deepEqual(heard, [`held ${holder.current()}`]);
+  await holder.close({ revoke: false });
+});
+
 test('a restart resumes the lease, and its keys survive', async () => {
   const { clock, store, heard, options } = setUp();
   const first = holdLease(store, options);

@@ -131,7 +131,9 @@ class Holder implements LeaseHolder {
     do {
       this.#closed.signal.throwIfAborted();
       this.#pause = new AbortController();
-      await clock.sleep(jittered(random, ttlS * 1000 * keepAliveShare, 0.1), this.#pause.signal).catch(() => undefined);
+      // Counted from the last request, not from its answer: otherwise a slow store would get the next one too late.
+      const dueAt = this.#aliveUntil - ttlS * 1000 + jittered(random, ttlS * 1000 * keepAliveShare, 0.1);
+      await clock.sleep(dueAt - clock.monotonic(), this.#pause.signal).catch(() => undefined);
     } while (await this.#renew(lease));
   }
 

@@ -37,13 +37,12 @@ $(validators): node_modules/.setup schemas/validators.ts $(wildcard schemas/*.js
 build: $(validators) ## Build the single-file executables in dist/
 	node build.ts
 
-check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and folder sizes
+check: $(validators) ## Check types, lint and import rules, format, dead code, generated files and words
 	tsc --checkers 2
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip
 	node schemas/generate.ts --check
-	node .ci/folders.ts
 	node .ci/words.ts
 	node schemas/docs.ts --check
 

@@ -1,8 +1,8 @@
 // Tests the real agent with a simulated machine and store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#runtime/log.ts';
-import type { Log } from '#runtime/ports.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Log } from '#platform/ports.ts';
 import type { Run, ServiceInstance } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { cluster, joined, perService, withBed } from './testing/testbed.ts';

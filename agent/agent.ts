@@ -7,7 +7,7 @@ import type { ConditionView } from '#plan/shared/conditions.ts';
 import { type LocalInstance, localInstancesOf } from '#plan/node/local-instances.ts';
 import type { Registry } from 'prom-client';
 import { type ActionOutcome, createExecutor, type Executor } from '#loop/executor.ts';
-import { retryOnce } from '#runtime/exceptions.ts';
+import { retryOnce } from '#platform/exceptions.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { asPhotonError } from '#model/errors.ts';
@@ -15,7 +15,7 @@ import { failureOf } from '#model/reasons/of-error.ts';
 import type { Liveness, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain } from '#model/reasons.ts';
-import type { Guard, KeyValue, SidecarAdmin } from '#runtime/ports.ts';
+import type { Guard, KeyValue, SidecarAdmin } from '#platform/ports.ts';
 import { backoffFor } from '#plan/shared/backoff.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
 import { brokenFileEvents } from '#plan/shared/event.ts';
@@ -30,7 +30,7 @@ import {
   lastPassOf,
   newCrashes,
 } from '#plan/node/events.ts';
-import { refusalText } from '#plan/storage/store-trust.ts';
+import { refusalText } from '#plan/store/store-trust.ts';
 import { driverOf } from '#plan/node/service-addresses.ts';
 import { type NodeAction, type NodePlan, type NodeSnapshot, waitName } from '#plan/node/snapshot.ts';
 import { createEventRecorder, type EventRecorder } from '#store/events.ts';
@@ -52,7 +52,7 @@ import { TaskOutputs } from './state/job-output.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
 import { Probes } from './health/probe-scheduler.ts';
 import { CallReports } from './sidecar/call-reports.ts';
-import { ServiceUsers } from './process/service-users.ts';
+import { ServiceUsers } from './drivers/process/service-users.ts';
 import { RefusalReports } from './sidecar/handshake-refusals.ts';
 import { Reporter } from './state/report.ts';
 import { Revocations } from './identity/revocations.ts';

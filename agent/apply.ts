@@ -1,7 +1,7 @@
 // The handlers of all actions, one per kind.
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
-import type { CaddyAdmin, Engine, Signer } from '#runtime/ports.ts';
+import type { CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
 import type { NodeAction } from '#plan/node/snapshot.ts';
@@ -15,7 +15,7 @@ import type { Hooks } from './health/pre-stop-hooks.ts';
 import type { NodeIdentity } from './identity/node-certificate.ts';
 import type { TaskOutputs } from './state/job-output.ts';
 import type { AgentInterfaces } from './interfaces.ts';
-import type { ServiceUsers } from './process/service-users.ts';
+import type { ServiceUsers } from './drivers/process/service-users.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from './sidecar/sidecar.ts';
 import type { TrustBundle } from './identity/trust-bundle.ts';
 

@@ -1,6 +1,6 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
 import { standardCapabilities } from '#model/defaults.ts';
-import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#runtime/config.ts';
+import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
 
 const path = { type: 'string', pattern: '^/', description: 'a path that begins with /' } as const;
 const command = { type: 'array', minItems: 1, items: { type: 'string', minLength: 1 } } as const;

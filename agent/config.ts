@@ -1,5 +1,5 @@
 // Reads node-agent.toml, checks it and applies defaults.
-import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#runtime/config.ts';
+import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { NodePolicy } from '#model/generated.ts';
 import type { ImageSettings } from '#plan/node/images/unused-images.ts';

@@ -1,10 +1,10 @@
 // The command line of the agent: `--config FILE` starts it, `join URL…` first gives the machine an identity.
 import { readFile } from 'node:fs/promises';
 import { Command, Option } from 'commander';
-import { parseCommandLine } from '#runtime/command-line.ts';
-import { logSection } from '#runtime/config.ts';
-import type { LogFormat, LogLevel } from '#runtime/log.ts';
-import { version } from '#runtime/version.ts';
+import { parseCommandLine } from '#platform/command-line.ts';
+import { logSection } from '#platform/config.ts';
+import type { LogFormat, LogLevel } from '#platform/log.ts';
+import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/errors.ts';
 import { isIp } from '#model/address.ts';
 import { defaultConfigFile } from './config.ts';

@@ -12,12 +12,12 @@ import type {
   SidecarAdmin,
   Signer,
   Store,
-} from '#runtime/ports.ts';
+} from '#platform/ports.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
-import type { UserIds } from './process/users.ts';
+import type { UserIds } from './drivers/process/users.ts';
 import type { LocalPolicy } from './policy.ts';
-import type { StateFiles } from '#runtime/system/state-files.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {

@@ -6,12 +6,12 @@ import { readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { NodePolicy } from '#model/generated.ts';
-import { isSignedBy } from '#plan/security/cosign.ts';
-import { policyRefusal, type PolicyRefusal } from '#plan/shared/node-policy.ts';
+import { isSignedBy } from '#registry/cosign.ts';
+import { policyRefusal, type PolicyRefusal } from '#plan/access/node-policy.ts';
 import type { Driver, UnitSpec } from '#plan/shared/unit.ts';
-import { RegistryClient } from '#runtime/registry/client.ts';
+import { RegistryClient } from '#registry/client.ts';
 import type { AgentConfig } from './config.ts';
-import { resolveUser } from './process/users.ts';
+import { resolveUser } from './drivers/process/users.ts';
 
 export interface LocalPolicy {
   /** Also what the agent has found since its start. */

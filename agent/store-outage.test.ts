@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { StoreHistory } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { withNewMark } from '#plan/storage/store-history.ts';
+import { withNewMark } from '#plan/store/store-history.ts';
 import { type Bed, cluster, perService, withBed } from './testing/testbed.ts';
 
 const metaKey = keyOf(cluster, 'cluster');

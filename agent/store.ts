@@ -1,9 +1,9 @@
 // Connects the agent to the store, with the node's own certificate and the store's current endpoints.
-import { diskFiles } from '#runtime/system/files.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { asPhotonError } from '#model/errors.ts';
-import { systemRandom } from '#runtime/random.ts';
-import { askStoreEndpoints, createSigner, type Credentials, type SignerOptions } from '#pki/api/signer-client.ts';
+import { systemRandom } from '#platform/random.ts';
+import { askStoreEndpoints, createSigner, type Credentials, type SignerOptions } from '#api/signer-client.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { followIdentity, storeOptions } from '#store/options.ts';
 import { EndpointDiscovery } from '#store/endpoint-discovery.ts';

@@ -3,11 +3,11 @@
 // alone.
 import { ClusterView } from '#controller/cluster-view.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
-import { systemClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import { cronSchedules } from '#runtime/time/cron.ts';
-import { systemRandom } from '#runtime/random.ts';
-import type { KeyValue, Store } from '#runtime/ports.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import { systemRandom } from '#platform/random.ts';
+import type { KeyValue, Store } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';

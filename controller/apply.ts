@@ -2,7 +2,7 @@
 // Guarantees: a failed action does not stop the others, and is retried with growing pauses; a controller that lost the lead writes nothing;
 // an audited action is written in one transaction with its audit record.
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
-import type { Clock, Guard, Log, Random, Store } from '#runtime/ports.ts';
+import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { actionBackoff, afterFailure, type Backoff } from '#plan/shared/backoff.ts';

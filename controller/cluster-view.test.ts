@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { KeyValue } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { silentLog } from '#platform/log.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { reasonFields, type ReasonFields, reasonOf } from '#model/reasons.ts';

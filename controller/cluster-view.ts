@@ -3,9 +3,9 @@
 // does not affect the others, and is retried before the next plan.
 // Callers must: apply every change set of the mirror, in order.
 import type { Change, ChangeSet } from '#store/follow.ts';
-import { noteException } from '#runtime/exceptions.ts';
-import { cronSchedules } from '#runtime/time/cron.ts';
-import type { Clock, KeyValue, Log, Random } from '#runtime/ports.ts';
+import { noteException } from '#platform/exceptions.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import type { Clock, KeyValue, Log, Random } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';

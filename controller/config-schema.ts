@@ -1,5 +1,5 @@
 // JSON Schema of controller.toml and its flags; config-validator.ts is generated from it.
-import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#runtime/config.ts';
+import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
 
 export const schema = {
   type: 'object',

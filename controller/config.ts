@@ -1,9 +1,9 @@
 // Configuration of the controller: a TOML file, and flags that override it.
 // Guarantees: the result is complete and valid; every problem is a PhotonError `invalid_config` with its location.
 import { Command } from 'commander';
-import { parseCommandLine } from '#runtime/command-line.ts';
-import { checkConfig, type ClusterSection, type HealthSection, type LogSection, readTable } from '#runtime/config.ts';
-import { version } from '#runtime/version.ts';
+import { parseCommandLine } from '#platform/command-line.ts';
+import { checkConfig, type ClusterSection, type HealthSection, type LogSection, readTable } from '#platform/config.ts';
+import { version } from '#platform/version.ts';
 import { validate } from './config-validator.ts';
 
 export interface ControllerSettings {

@@ -3,9 +3,9 @@
 // includes its own last write; writes only while it leads and trusts the store.
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
-import { retryOnce } from '#runtime/exceptions.ts';
-import { createStateFiles, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Clock, Files, Log, Random, Registries, Store } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import type { Clock, Files, Log, Random, Registries, Store } from '#platform/ports.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
@@ -20,10 +20,10 @@ import { PlanCache } from '#plan/cluster/plan-cache.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { hasOlderAgents } from '#plan/cluster/reports/older-agents.ts';
 import { brokenFileEvents } from '#plan/shared/event.ts';
-import { wasJustMoved } from '#plan/storage/migration.ts';
+import { wasJustMoved } from '#plan/store/migration.ts';
 import { fullReference } from '#plan/shared/image.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
-import { refusalText, type StoreRefusal, viewOfStore } from '#plan/storage/store-trust.ts';
+import { refusalText, type StoreRefusal, viewOfStore } from '#plan/store/store-trust.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Outcome } from '#store/commit.ts';
 import { campaign, type Election, type Leadership } from '#store/election.ts';

@@ -1,10 +1,10 @@
 // Tests how the leader copies the reports of agents, with an in-memory store and a simulated clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Files } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Files } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';

@@ -1,7 +1,7 @@
 // Copies the reports of agents into the records of nodes and instances, and shows the result to the next plan at once.
 // Guarantees: writes many copies in few transactions, each guarded by the revision of its record; a copy that fails is planned again.
 import type { Change } from '#store/follow.ts';
-import type { Guard, KeyValue, Log, Store } from '#runtime/ports.ts';
+import type { Guard, KeyValue, Log, Store } from '#platform/ports.ts';
 import { planReports } from '#plan/cluster/reports/reports.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { commit, type Outcome, type WriteGroup } from '#store/commit.ts';

@@ -1,10 +1,10 @@
 // Tests the controller's events with an in-memory store and a simulated clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Files, KeyValue } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Files, KeyValue } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -5,7 +5,7 @@ import PQueue from 'p-queue';
 import { asPhotonError } from '#model/errors.ts';
 import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
-import type { Clock, Registries } from '#runtime/ports.ts';
+import type { Clock, Registries } from '#platform/ports.ts';
 
 interface Options {
   clock: Clock;

@@ -2,16 +2,16 @@
 // photoncloud-controller: reads the settings, opens the ports and starts all parts.
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '#runtime/time/clock.ts';
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { diskFiles } from '#runtime/system/files.ts';
-import { createStateFiles } from '#runtime/system/state-files.ts';
-import { createLog } from '#runtime/log.ts';
-import { runMain } from '#runtime/main.ts';
-import type { Log } from '#runtime/ports.ts';
-import { systemRandom } from '#runtime/random.ts';
-import { RegistryClient } from '#runtime/registry/client.ts';
-import { createRegistry, serveHealth } from '#runtime/net/health-server.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
+import { createLog } from '#platform/log.ts';
+import { runMain } from '#platform/main.ts';
+import type { Log } from '#platform/ports.ts';
+import { systemRandom } from '#platform/random.ts';
+import { RegistryClient } from '#registry/client.ts';
+import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';

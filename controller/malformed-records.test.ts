@@ -1,10 +1,10 @@
 // Damages each kind of record that the controller reads or writes, before its start and while it runs.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Files, Store } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Files, Store } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import { PhotonError } from '#model/errors.ts';
 import { garbage } from '#model/testing/malformed-records.ts';
 import type { Kind } from '#model/kinds.ts';

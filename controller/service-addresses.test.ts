@@ -1,10 +1,10 @@
 // The leader gives each service a virtual address.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Files } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Files } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { ServiceAddress } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { buildPrograms, type ProgramName, programs } from '#build.ts';
-import { version } from '#runtime/version.ts';
+import { version } from '#platform/version.ts';
 import { startStore } from './harness/servers/etcd.ts';
 
 interface Ran {

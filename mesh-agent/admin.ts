@@ -1,8 +1,8 @@
 // The admin API over a unix socket, for the node agent and for people with curl.
 // Guarantees: only the owner can use the socket (0600); replaces the socket of a dead process, never that of a live one.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { containEach } from '#runtime/exceptions.ts';
-import type { Launch } from '#runtime/ports.ts';
+import { containEach } from '#platform/exceptions.ts';
+import type { Launch } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import { listenAtPath } from './io/listen.ts';

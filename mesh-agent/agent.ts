@@ -1,9 +1,9 @@
 // The mesh agent of a node: serves each configured service on its ports, with one copy of the cluster's records per store.
 // Guarantees: a broken file, certificate or port affects only its own service; a reload resolves when it is in effect, and reloads run one
 // after another; on stop, open streams may finish until a deadline.
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
-import { repeat } from '#runtime/time/periodic.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';

@@ -1,5 +1,5 @@
 // JSON Schema of a service's configuration file, the source of config-validator.ts.
-import { type ConfigSchema, listenAddress } from '#runtime/config.ts';
+import { type ConfigSchema, listenAddress } from '#platform/config.ts';
 
 const protocol = { enum: ['http', 'grpc', 'tcp'], default: 'tcp' } as const;
 const port = { type: 'integer', minimum: 1, maximum: 65_535 } as const;

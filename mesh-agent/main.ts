@@ -3,17 +3,17 @@
 import { parseArgs } from 'node:util';
 import { Registry } from 'prom-client';
 // oxlint-disable-next-line no-restricted-imports -- the entry point creates the ports
-import { systemClock } from '#runtime/time/clock.ts';
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { createLog } from '#runtime/log.ts';
-import type { startListening } from '#runtime/net/listen.ts';
-import { runMain } from '#runtime/main.ts';
-import type { Log, Store } from '#runtime/ports.ts';
-import { leavingTitle } from '#runtime/system/procfs.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { createLog } from '#platform/log.ts';
+import type { startListening } from '#platform/net/listen.ts';
+import { runMain } from '#platform/main.ts';
+import type { Log, Store } from '#platform/ports.ts';
+import { leavingTitle } from '#platform/system/procfs.ts';
 // oxlint-disable-next-line no-restricted-imports -- the entry point creates the ports
-import { systemRandom } from '#runtime/random.ts';
-import { createRegistry, serveHealth, type ServeOptions } from '#runtime/net/health-server.ts';
-import { version } from '#runtime/version.ts';
+import { systemRandom } from '#platform/random.ts';
+import { createRegistry, serveHealth, type ServeOptions } from '#platform/net/health-server.ts';
+import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MeshMode } from '#plan/security/mtls-policy.ts';
 import { type StoreOptions, storeOptions, logContact } from '#store/options.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { parseServiceConfig } from './config/config.ts';
 import { ConfigSource } from './config/config-watch.ts';

@@ -2,8 +2,8 @@
 // Guarantees: a configuration change affects only what changed, and closes no other connection; a port that cannot be opened is reported as
 // a problem and retried; an invalid certificate leaves the previous one in use.
 import type { Socket } from 'node:net';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log, Random } from '#platform/ports.ts';
 import { trafficOf } from '#model/defaults.ts';
 import { calledName } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';

@@ -23,7 +23,7 @@ test('docs/metrics.md covers each file that defines metrics', () => {
     'controller/metrics.ts',
     'mesh-agent/telemetry/metrics.ts',
     'src/chainfire/metrics.ts',
-    'src/runtime/net/health-server.ts',
+    'src/platform/net/health-server.ts',
   ]);
 });
 

@@ -7,7 +7,7 @@ import type { Store } from '#chainfire/store.ts';
 import type { Controller } from '#controller/controller.ts';
 import { createControllerMetrics } from '#controller/metrics.ts';
 import { createMeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
-import { createRegistry } from '#runtime/net/health-server.ts';
+import { createRegistry } from '#platform/net/health-server.ts';
 
 export interface MetricInfo {
   name: string;

@@ -78,7 +78,7 @@ function composeModule(): string {
 
 const modules: [file: string, source: string][] = [
   ['src/model/validation/validators.ts', recordsModule()],
-  ['src/plan/compose/compose-validator.ts', composeModule()],
+  ['src/compose/compose-validator.ts', composeModule()],
 ];
 for (const dir of configs) modules.push([`${dir}/config-validator.ts`, await configModule(dir)]);
 for (const [name, source] of modules) writeFileSync(join(root, name), source);

@@ -1,7 +1,7 @@
 // Grants requests for a websocket, through which a person uses a terminal or a tunnel.
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { endSilent } from '#runtime/net/end-silent.ts';
+import { endSilent } from '#platform/net/end-silent.ts';
 
 const mostBytes = 1_000_000;
 const options = { maxPayload: mostBytes, perMessageDeflate: false, autoPong: false };

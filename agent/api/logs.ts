@@ -3,8 +3,8 @@
 // can continue after its last line.
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
-import { Slices } from '#runtime/time/time-slices.ts';
-import type { GoneInstance, LogItem, LogLine, LogQuery } from '#pki/api/agent-protocol.ts';
+import { Slices } from '#platform/time/time-slices.ts';
+import type { GoneInstance, LogItem, LogLine, LogQuery } from '#api/agent-protocol.ts';
 
 export interface LogRequest {
   service: string;

@@ -1,8 +1,8 @@
 // Decides which services people may reach, by the policies in the store. For all other callers, sidecars do.
 // Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies apply.
 // The caller must: call `close`.
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';

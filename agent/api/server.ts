@@ -1,19 +1,19 @@
-// The agent's API for people's tools; src/pki/api/agent-protocol.ts defines it.
+// The agent's API for people's tools; src/api/agent-protocol.ts defines it.
 // Guarantees: answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
 // client has its own budget, and one that reads slowly or not at all delays no other. No request ends the agent.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { DebugSessions } from '#agent/debug/sessions.ts';
-import type { Clock, Log, Store } from '#runtime/ports.ts';
-import { systemRandom } from '#runtime/random.ts';
-import { type HttpsListener, openHttpsListener } from '#runtime/net/https-listener.ts';
-import { repeat } from '#runtime/time/periodic.ts';
+import type { Clock, Log, Store } from '#platform/ports.ts';
+import { systemRandom } from '#platform/random.ts';
+import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import type { ClientCertificate } from '#model/generated.ts';
-import { ownPrograms, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#pki/api/agent-protocol.ts';
-import { parseDebugPath } from '#pki/api/debug-protocol.ts';
-import type { Credentials } from '#pki/api/signer-client.ts';
-import { parseTunnelPath } from '#pki/api/tunnel-protocol.ts';
-import { ClientGate, refuse } from '#pki/clients/gate.ts';
-import { functionRefusal } from '#plan/storage/api-access.ts';
+import { ownPrograms, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
+import { parseDebugPath } from '#api/debug-protocol.ts';
+import type { Credentials } from '#api/signer-client.ts';
+import { parseTunnelPath } from '#api/tunnel-protocol.ts';
+import { ClientGate, refuse } from '#api/clients/gate.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
 import { type LogSource, sendLogs } from './logs.ts';
 import { Tunnels } from './tunnels.ts';
 import { answerUsage, type UsageSource } from './usage.ts';

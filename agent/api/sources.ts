@@ -1,12 +1,12 @@
 // The output of all instances of this node: of processes, of containers, and of those that are gone.
-import type { Clock, Log, Timer } from '#runtime/ports.ts';
-import { repeat } from '#runtime/time/periodic.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { timestamp } from '#model/time.ts';
-import { type GoneInstance, type LogItem, ownPrograms } from '#pki/api/agent-protocol.ts';
+import { type GoneInstance, type LogItem, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { DockerLogs } from '#agent/docker/logs.ts';
-import type { LogFiles } from '#agent/process/log-file.ts';
+import { DockerLogs } from '#agent/drivers/docker/logs.ts';
+import type { LogFiles } from '#agent/drivers/process/log-file.ts';
 import { LogArchive } from '#agent/state/log-archive.ts';
 import type { LogRequest, LogSource } from './logs.ts';
 

@@ -1,8 +1,8 @@
 // Sends the usage of this node and its instances.
 import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
-import { refuse } from '#pki/clients/gate.ts';
-import { functionRefusal } from '#plan/storage/api-access.ts';
+import { refuse } from '#api/clients/gate.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 
 export interface UsageSource {

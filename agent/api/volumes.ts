@@ -1,8 +1,8 @@
 // Lists the volumes of this node, and deletes one.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
-import { refuse } from '#pki/clients/gate.ts';
-import { functionRefusal } from '#plan/storage/api-access.ts';
+import { refuse } from '#api/clients/gate.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
 import type { NodeVolumes } from '#agent/usage/volumes.ts';
 
 export interface VolumeSource {

@@ -3,7 +3,7 @@ import { get } from 'node:http';
 import { after, before, test } from 'node:test';
 import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
-import { createLog } from '#runtime/log.ts';
+import { createLog } from '#platform/log.ts';
 import { createCaddyAdmin } from './caddy.ts';
 import { caddyConformance } from '#agent/testing/caddy.conformance.ts';
 import { handOnWaiting } from './listeners.ts';

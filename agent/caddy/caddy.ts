@@ -1,12 +1,12 @@
 // Caddy's admin API, over a Unix socket or TCP, and the process of a managed Caddy.
 // Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests have a timeout, and
 // answers a size limit.
-import type { CaddyAdmin, Files, ProcessSpec } from '#runtime/ports.ts';
+import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
-import type { UserIds } from '#agent/process/users.ts';
-import { type Answer, exchange } from '#runtime/net/http-request.ts';
+import type { UserIds } from '#agent/drivers/process/users.ts';
+import { type Answer, exchange } from '#platform/net/http-request.ts';
 
 const bounds = { timeoutMs: 10_000, largestAnswer: 64 * 1024 * 1024 };
 

@@ -1,7 +1,7 @@
 // Caddy reopens its listeners after each change of routes. By default Linux then resets the connections that wait at the old ones; with
 // tcp_migrate_req (Linux 5.14 or newer) it moves them to the new ones. Without it, each change under load loses about one connection.
 import { readFile, writeFile } from 'node:fs/promises';
-import type { Log } from '#runtime/ports.ts';
+import type { Log } from '#platform/ports.ts';
 import { migrateFile } from '#model/node-files.ts';
 
 /** Enables tcp_migrate_req if the agent has the permission, and logs the result. */

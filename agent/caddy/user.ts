@@ -2,10 +2,10 @@
 // Guarantees: Caddy's files belong to its user before each start. If that user can't run the program or reach the files, Caddy runs as the
 // agent's user, as it did before.
 import { asPhotonError } from '#model/errors.ts';
-import type { Log } from '#runtime/ports.ts';
-import { makeDirectory } from '#runtime/system/files.ts';
+import type { Log } from '#platform/ports.ts';
+import { makeDirectory } from '#platform/system/files.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/process/users.ts';
+import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/drivers/process/users.ts';
 
 /** Prepares the next start of Caddy, which must not run. Undefined: it runs as the agent's user. */
 export async function prepareCaddyUser({ caddy, data_dir: dataDir }: AgentConfig, log: Log): Promise<UserIds | undefined> {

@@ -9,23 +9,23 @@ import { after, before, test } from 'node:test';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import Docker from 'dockerode';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
-import { debugLabel, labelNames } from '#agent/docker/container-spec.ts';
-import { createDockerEngine } from '#agent/docker/engine.ts';
+import { debugLabel, labelNames } from '#agent/drivers/docker/container-spec.ts';
+import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 import { converse } from '#cli/commands/debug/index.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import type { NodePolicy } from '#model/generated.ts';
 import { containerName } from '#model/unit-names.ts';
-import { type AgentServer, openChannel } from '#pki/api/agent-client.ts';
-import { debugPath } from '#pki/api/debug-protocol.ts';
+import { type AgentServer, openChannel } from '#api/agent-client.ts';
+import { debugPath } from '#api/debug-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
-import { type ClientIdentity, registerClient } from '#pki/clients/register.ts';
+import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Engine } from '#runtime/ports.ts';
-import { systemRandom } from '#runtime/random.ts';
-import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Engine } from '#platform/ports.ts';
+import { systemRandom } from '#platform/random.ts';
+import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { DebugContainers } from './containers.ts';
 import { DebugSessions } from './sessions.ts';
@@ -169,7 +169,7 @@ test('a command reaches the files, processes and ports of the app; its input, ou
 
 test('a container is removed when its client is killed, and by the next agent', async () => {
   const script = `
-    import { openChannel } from '#pki/api/agent-client.ts';
+    import { openChannel } from '#api/agent-client.ts';
     const channel = await openChannel({ ...JSON.parse(process.env.REQUEST), signal: new AbortController().signal });
     channel.send(JSON.stringify({ command: ['/busybox', 'sleep', '1000'] }));`;
   const { certPem, keyPem } = anna;

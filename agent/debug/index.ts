@@ -1,9 +1,9 @@
 // Terminals beside all instances of this node: beside containers, and beside processes.
 import type { AgentConfig } from '#agent/config.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
-import type { LocalStarter } from '#agent/process/supervisor.ts';
-import { reportDebug, type SignerOptions } from '#pki/api/signer-client.ts';
-import type { Engine, Log } from '#runtime/ports.ts';
+import type { LocalStarter } from '#agent/drivers/process/supervisor.ts';
+import { reportDebug, type SignerOptions } from '#api/signer-client.ts';
+import type { Engine, Log } from '#platform/ports.ts';
 import { DebugContainers } from './containers.ts';
 import { findProcess } from './processes.ts';
 import { DebugSessions } from './sessions.ts';

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { createProcessStarter, type LocalStarter } from '#agent/process/supervisor.ts';
-import type { DebugRequest } from '#pki/api/debug-protocol.ts';
-import { silentLog } from '#runtime/log.ts';
-import { diskFiles } from '#runtime/system/files.ts';
-import { createStateFiles } from '#runtime/system/state-files.ts';
+import { createProcessStarter, type LocalStarter } from '#agent/drivers/process/supervisor.ts';
+import type { DebugRequest } from '#api/debug-protocol.ts';
+import { silentLog } from '#platform/log.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
 import { findProcess } from './processes.ts';
 import type { DebugRun } from './sessions.ts';
 

@@ -3,13 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
-import type { LocalStarter } from '#agent/process/supervisor.ts';
+import type { LocalStarter } from '#agent/drivers/process/supervisor.ts';
 import { PhotonError } from '#model/errors.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
-import { type DebugRequest, outputStreams, type TerminalSize } from '#pki/api/debug-protocol.ts';
-import type { ObservedProcess } from '#runtime/ports.ts';
-import { findProgram, runTool } from '#runtime/system/exec.ts';
-import { terminalOf } from '#runtime/system/procfs.ts';
+import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
+import type { ObservedProcess } from '#platform/ports.ts';
+import { findProgram, runTool } from '#platform/system/exec.ts';
+import { terminalOf } from '#platform/system/procfs.ts';
 import { commandLine } from './command-line.ts';
 import type { DebugRun, DebugTarget } from './sessions.ts';
 

@@ -8,12 +8,12 @@ import { createWebSocketStream, type WebSocket } from 'ws';
 import { grantChannel } from '#agent/api/channel.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
-import { plainText } from '#pki/api/agent-protocol.ts';
-import { type DebugEnd, type DebugRequest, parseDebugChange, parseDebugRequest, type TerminalSize } from '#pki/api/debug-protocol.ts';
-import type { DebugReport } from '#pki/api/protocol.ts';
-import { refuse } from '#pki/clients/gate.ts';
-import { functionRefusal } from '#plan/storage/api-access.ts';
-import type { Log } from '#runtime/ports.ts';
+import { plainText } from '#api/agent-protocol.ts';
+import { type DebugEnd, type DebugRequest, parseDebugChange, parseDebugRequest, type TerminalSize } from '#api/debug-protocol.ts';
+import type { DebugReport } from '#api/protocol.ts';
+import { refuse } from '#api/clients/gate.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
+import type { Log } from '#platform/ports.ts';
 import { commandLine } from './command-line.ts';
 
 /** A running container or process of an app. */

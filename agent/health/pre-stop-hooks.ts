@@ -2,9 +2,9 @@
 // Guarantees: one call at a time per unit run. The result is saved before the app is stopped, so that a restarted agent does not call
 // again. An interrupted call is repeated.
 import type { HookCall, HookTarget } from '#plan/node/snapshot.ts';
-import { contain } from '#runtime/exceptions.ts';
-import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Log, Prober } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import { asJson, type StateFiles } from '#platform/system/state-files.ts';
+import type { Log, Prober } from '#platform/ports.ts';
 
 export interface HooksOptions {
   prober: Prober;

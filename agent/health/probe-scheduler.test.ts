@@ -1,10 +1,10 @@
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { silentLog } from '#runtime/log.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { silentLog } from '#platform/log.ts';
+import { seededRandom } from '#platform/random.ts';
 import { Probes } from './probe-scheduler.ts';
 
 const work = {

@@ -4,10 +4,10 @@
 import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
 import type { ProbeState } from '#plan/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/defaults.ts';
-import { contain } from '#runtime/exceptions.ts';
+import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/errors.ts';
-import type { Clock, Engine, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
+import type { Clock, Engine, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
 import { afterProbe, firstProbeState, probePauseMs, runKey } from '#plan/node/health/health.ts';
 import { driverOf } from '#plan/node/service-addresses.ts';
 import { checkProblem } from '#plan/node/health/container-check.ts';

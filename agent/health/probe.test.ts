@@ -4,7 +4,7 @@ import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import type { ProbeTarget } from '#runtime/ports.ts';
+import type { ProbeTarget } from '#platform/ports.ts';
 import { createProber } from './probe.ts';
 
 const prober = createProber();

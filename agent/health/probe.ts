@@ -4,10 +4,10 @@ import type { HookTarget } from '#plan/node/snapshot.ts';
 import { type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
 import { connect } from 'node:net';
-import { contain, type Owner } from '#runtime/exceptions.ts';
-import { systemClock } from '#runtime/time/clock.ts';
-import type { ProbeTarget, Prober } from '#runtime/ports.ts';
-import { listenersBeside, listenersOf } from '#runtime/system/procfs.ts';
+import { contain, type Owner } from '#platform/exceptions.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import type { ProbeTarget, Prober } from '#platform/ports.ts';
+import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
 import { misplacedListener, misplacedProcess } from '#plan/node/health/probing.ts';
 
 /** `isUnreached`: there was no answer, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */

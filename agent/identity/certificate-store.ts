@@ -4,7 +4,7 @@
 // store nor a controller would give it a new one.
 // The caller must: make one change at a time.
 import { X509Certificate } from 'node:crypto';
-import type { Clock, Files, SignedCertificate, Signer } from '#runtime/ports.ts';
+import type { Clock, Files, SignedCertificate, Signer } from '#platform/ports.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';

@@ -1,9 +1,9 @@
 // Keeps the controllers that this node may ask: the configured ones, and the running ones from the store and from answers of controllers.
 // Guarantees: learned addresses are saved for the next run. If no controller is known to run, the last known ones stay.
 // The caller must: call close().
-import { retryOnce } from '#runtime/exceptions.ts';
-import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Files, Log, Store } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import { asJson, type StateFiles } from '#platform/system/state-files.ts';
+import type { Files, Log, Store } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Controller } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';

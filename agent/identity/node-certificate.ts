@@ -2,10 +2,10 @@
 // Guarantees: uses only a complete certificate of this node. Notices a new one from `join` without a restart. If controllers accept none,
 // the agent logs that once, with the fix, and saves it, so that `join` requests a new one.
 import { dirname } from 'node:path';
-import type { Clock, Files, Log, Signer } from '#runtime/ports.ts';
+import type { Clock, Files, Log, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import type { Credentials } from '#pki/api/signer-client.ts';
+import type { Credentials } from '#api/signer-client.ts';
 import { identityProblem } from '#plan/node/certificates/node-certificate.ts';
 import type { CertificateView, IdentityView } from '#plan/node/snapshot.ts';
 import { Certificates } from './certificate-store.ts';

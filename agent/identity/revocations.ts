@@ -3,8 +3,8 @@
 // last known content stays.
 // The caller must: call close().
 import type { ChangeSet } from '#store/follow.ts';
-import { retryOnce } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { CertificateAuthorities, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';

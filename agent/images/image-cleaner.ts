@@ -6,8 +6,8 @@ import { stillPulled, unusedImages } from '#plan/node/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/node/images/view.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
-import { mostImages } from '#pki/api/protocol.ts';
-import { asJson } from '#runtime/system/state-files.ts';
+import { mostImages } from '#api/protocol.ts';
+import { asJson } from '#platform/system/state-files.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { AgentConfig } from '#agent/config.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#runtime/log.ts';
-import { createRegistry, serveHealth } from '#runtime/net/health-server.ts';
+import { silentLog } from '#platform/log.ts';
+import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { createAgentMetrics } from '#agent/metrics.ts';
 import { runsAlready } from './already-running.ts';
 

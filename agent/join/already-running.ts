@@ -1,8 +1,8 @@
 // Checks whether the agent of a configuration is already running on this machine.
-import { parseListen } from '#runtime/net/health-server.ts';
+import { parseListen } from '#platform/net/health-server.ts';
 import { isUnspecified } from '#model/address.ts';
 import type { AgentConfig } from '#agent/config.ts';
-import { exchange } from '#runtime/net/http-request.ts';
+import { exchange } from '#platform/net/http-request.ts';
 import { infoLine } from '#agent/metrics.ts';
 
 /** Compares cluster and node in the answer, because another agent or program may use this port. */

@@ -1,8 +1,8 @@
 // Creates the configuration file of a machine that joins without one, from the cluster's addresses and the programs found on the machine.
 import { realpath, stat } from 'node:fs/promises';
 import { stringify } from 'smol-toml';
-import { findBeside, findProgram } from '#runtime/system/exec.ts';
-import type { ClusterFacts } from '#pki/api/protocol.ts';
+import { findBeside, findProgram } from '#platform/system/exec.ts';
+import type { ClusterFacts } from '#api/protocol.ts';
 
 /** Parts of this machine that the configuration names. */
 export interface FoundParts {

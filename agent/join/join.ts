@@ -2,13 +2,13 @@
 // Guarantees: sends nothing to a server that does not present the expected root. Keeps an existing configuration, and refuses contradicting
 // flags before it sends or writes anything. The key never leaves this machine. After an interruption the same command continues; on a
 // machine that has joined, it does nothing. If the controllers refuse the machine's certificate, it joins again with a new token.
-import type { Clock, Files, Random } from '#runtime/ports.ts';
+import type { Clock, Files, Random } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
-import { findRoot, type FoundRoot } from '#pki/api/find-root.ts';
-import { askToJoin, type JoinOutcome } from '#pki/api/join-client.ts';
+import { findRoot, type FoundRoot } from '#api/find-root.ts';
+import { askToJoin, type JoinOutcome } from '#api/join-client.ts';
 import { generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';
-import { askStoreEndpoints } from '#pki/api/signer-client.ts';
+import { askStoreEndpoints } from '#api/signer-client.ts';
 import { type BackoffRule, pauseMs } from '#plan/shared/backoff.ts';
 import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config.ts';
 import { type FoundParts, firstConfig } from './initial-config.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { createDockerEngine } from '#agent/docker/engine.ts';
+import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';

@@ -9,7 +9,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/hosts/net.ts';
 import { type FilterFacts, tableText } from '#plan/node/packet-filter/rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
-import { isAlive, kernelProcess } from '#runtime/system/procfs.ts';
+import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import type { Dial, Request } from './testing/peer.ts';
 
 const range = '10.211.0.0/16';

@@ -1,7 +1,7 @@
 // Chooses the port where each sidecar process accepts connections to virtual addresses.
 // Guarantees: a port stays the same as long as no other process uses it, also after a restart of the agent. A full disk changes nothing else.
-import type { PacketFilter, Random } from '#runtime/ports.ts';
-import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
+import type { PacketFilter, Random } from '#platform/ports.ts';
+import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 
 /** Once the agent has chosen one of these ports, its packet filter drops other connections to it, even while no sidecar listens there. */
 export const namesPortRange = { first: 15_001, count: 999 };

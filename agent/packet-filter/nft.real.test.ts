@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { tableText } from '#plan/node/packet-filter/rules.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
-import { findProgram } from '#runtime/system/exec.ts';
+import { findProgram } from '#platform/system/exec.ts';
 import type { Request } from './testing/peer.ts';
 
 const [table, range] = ['photoncloud_test_node-1', '10.211.0.0/16'];

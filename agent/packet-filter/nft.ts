@@ -7,8 +7,8 @@ import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
-import type { PacketFilter } from '#runtime/ports.ts';
-import { diskFiles } from '#runtime/system/files.ts';
+import type { PacketFilter } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import {
   addLocalRange,
   applyRules,
@@ -17,9 +17,9 @@ import {
   removeLocalRange,
   removeTable,
   watchTable,
-} from '#runtime/system/packet-filter.ts';
-import { systemClock } from '#runtime/time/clock.ts';
-import { isOwnAddress } from '#agent/docker/networks.ts';
+} from '#platform/system/packet-filter.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { isOwnAddress } from '#agent/drivers/docker/networks.ts';
 import { conflictWith } from './conflict.ts';
 
 const hostsFile = '/etc/hosts';

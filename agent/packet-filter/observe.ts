@@ -4,10 +4,10 @@
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
-import type { PacketFilter } from '#runtime/ports.ts';
+import type { PacketFilter } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
-import { resolveUser } from '#agent/process/users.ts';
+import { resolveUser } from '#agent/drivers/process/users.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
 import { ServiceAddresses } from './service-addresses.ts';
 

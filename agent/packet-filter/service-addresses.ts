@@ -6,8 +6,8 @@ import { calledName } from '#model/address.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { ServiceAddress } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
-import { retryOnce } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
 export interface ServiceAddressesOptions {

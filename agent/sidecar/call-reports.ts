@@ -2,8 +2,8 @@
 // Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a sidecar does not
 // answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
 // The caller must: call stop().
-import type { Clock, Guard, Log, Random, SidecarAdmin, Store, Timer } from '#runtime/ports.ts';
-import { repeatSpread } from '#runtime/time/periodic.ts';
+import type { Clock, Guard, Log, Random, SidecarAdmin, Store, Timer } from '#platform/ports.ts';
+import { repeatSpread } from '#platform/time/periodic.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { SeenCalls } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';

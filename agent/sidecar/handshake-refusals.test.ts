@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { SidecarAdmin, Signer } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { SidecarAdmin, Signer } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import { RefusalReports } from './handshake-refusals.ts';
 import { withBed } from '#agent/testing/testbed.ts';

@@ -2,8 +2,8 @@
 // Guarantees: reports only new refusals, at most every few minutes. A repeated refusal is reported less and less often, but at least once a
 // day, so that one failing client does not fill the audit log. If a report fails, its counts are kept for the next one, up to a limit.
 // The caller must: call stop().
-import type { Clock, Log, Random, SidecarAdmin, Signer, Timer } from '#runtime/ports.ts';
-import { repeatSpread } from '#runtime/time/periodic.ts';
+import type { Clock, Log, Random, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
+import { repeatSpread } from '#platform/time/periodic.ts';
 import { type Refusal, Refusals } from '#plan/security/refusal-counts.ts';
 
 const everyMs = 180_000;

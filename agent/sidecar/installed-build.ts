@@ -1,7 +1,7 @@
 // Identifies the installed build of a program, to notice upgrades.
 import { stat } from 'node:fs/promises';
 import { isAbsolute } from 'node:path';
-import { findProgram } from '#runtime/system/exec.ts';
+import { findProgram } from '#platform/system/exec.ts';
 
 /** Returns a different text after the program, or a script among its arguments, was replaced. Scripts need an absolute path. */
 export async function installedProgram([program = '', ...args]: readonly string[]): Promise<string> {

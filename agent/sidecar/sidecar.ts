@@ -1,6 +1,6 @@
 // The sidecar's configuration files, certificates, process and admin socket.
 // The caller must: run one action at a time per service.
-import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#runtime/ports.ts';
+import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallView } from '#model/sidecar-view.ts';
 import { sha256Hex } from '#model/digest.ts';
@@ -9,7 +9,7 @@ import { Certificates } from '#agent/identity/certificate-store.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
-import { exchange } from '#runtime/net/http-request.ts';
+import { exchange } from '#platform/net/http-request.ts';
 import type { TrustBundle } from '#agent/identity/trust-bundle.ts';
 
 export interface MeshFiles {

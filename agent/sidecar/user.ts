@@ -5,12 +5,12 @@ import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asPhotonError } from '#model/errors.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
-import type { Files, Log, ObservedProcess } from '#runtime/ports.ts';
-import { runTool } from '#runtime/system/exec.ts';
-import { makeDirectory } from '#runtime/system/files.ts';
-import { trustUser } from '#runtime/system/packet-filter.ts';
+import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { trustUser } from '#platform/system/packet-filter.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/process/users.ts';
+import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/drivers/process/users.ts';
 import type { SidecarUser } from '#agent/interfaces.ts';
 import { sidecarLabels } from './sidecar.ts';
 

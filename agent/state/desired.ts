@@ -9,13 +9,13 @@ import type { Assignment, ClusterMeta, IngressTable, Node } from '#model/generat
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
-import type { StateFiles } from '#runtime/system/state-files.ts';
-import type { Clock, KeyValue, Log } from '#runtime/ports.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withoutGone } from '#plan/node/memory.ts';
 import type { TrustLevel } from '#plan/node/snapshot.ts';
 import type { Driver } from '#plan/shared/unit.ts';
-import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/storage/store-trust.ts';
+import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';
 import { readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';

@@ -3,8 +3,8 @@
 // saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be saved within 30 s, the agent
 // logs a warning and the task ends without it.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Engine, Guard, Log, Output, Store, Timer } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Engine, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Assignment, JobOutput } from '#model/generated.ts';
 import { reportedKeyOf } from '#model/keys.ts';

@@ -3,10 +3,10 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { silentLog } from '#runtime/log.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { timestamp } from '#model/time.ts';
-import type { LogItem, LogQuery } from '#pki/api/agent-protocol.ts';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LogArchive } from './log-archive.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'photoncloud-archive-'));

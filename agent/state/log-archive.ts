@@ -9,11 +9,11 @@ import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGunzip, createGzip } from 'node:zlib';
 import PQueue from 'p-queue';
-import type { Clock, Log } from '#runtime/ports.ts';
-import { makeDirectory } from '#runtime/system/files.ts';
-import { Slices } from '#runtime/time/time-slices.ts';
+import type { Clock, Log } from '#platform/ports.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { Slices } from '#platform/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import type { GoneInstance, LogItem, LogQuery } from '#pki/api/agent-protocol.ts';
+import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { isBefore } from '#plan/logs/docker-frames.ts';
 import { type ArchivedFile, filesToDelete } from '#plan/logs/archive.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: only observes and decides nothing. An engine that hangs delays only one pass; until it answers, later passes treat it as
 // unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay only the first pass: later ones use
 // the last answer while the next request runs, and a changed answer starts another pass.
-import type { CaddyAdmin, Clock, Engine, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#runtime/ports.ts';
+import type { CaddyAdmin, Clock, Engine, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { Observed, ServedView } from '#plan/node/snapshot.ts';

@@ -1,12 +1,12 @@
 // The agent's state files: its identity, the last trusted store, and the last desired state.
 // Guarantees: a file with unreadable content counts as missing.
-import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Files, Random } from '#runtime/ports.ts';
+import { asJson, type StateFiles } from '#platform/system/state-files.ts';
+import type { Files, Random } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta } from '#model/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { DesiredState } from '#plan/node/memory.ts';
-import { parseStoreMemory, type StoreMemory } from '#plan/storage/store-trust.ts';
+import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import type { AgentPaths } from '#agent/config.ts';
 

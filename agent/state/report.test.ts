@@ -1,9 +1,9 @@
 import { localInstancesOf } from '#plan/node/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { InstanceReport, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { planNode } from '#plan/node/node.ts';

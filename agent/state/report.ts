@@ -7,8 +7,8 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
 import type { RecordByKind } from '#model/kinds.ts';
-import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
+import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import {

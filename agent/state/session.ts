@@ -2,11 +2,11 @@
 // Guarantees: never overwrites the record of another living agent, but is refused with an error that names both. A record of the same agent
 // (same uid and machine) is claimed, and taken over unless its run is still alive. An unreadable record never ends an agent: it is reported
 // with its key, and replaced when no living agent can own it. A lost lease ends the session, and the next lease begins a new one.
-import type { Clock, Files, Guard, KeyValue, Log, Random, Store } from '#runtime/ports.ts';
+import type { Clock, Files, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Liveness } from '#model/generated.ts';
 import { show } from '#model/validation/problem.ts';
-import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/storage/liveness-claim.ts';
+import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
 import { holdLease, type LeaseHolder } from '#store/lease.ts';
 
 export interface SessionOptions {

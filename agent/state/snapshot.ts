@@ -4,7 +4,7 @@ import { isEnding, localInstancesOf } from '#plan/node/local-instances.ts';
 import type { Executor } from '#loop/executor.ts';
 import type { Assignment } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
-import type { ObservedProcess } from '#runtime/ports.ts';
+import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';

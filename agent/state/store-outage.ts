@@ -2,8 +2,8 @@
 // Guarantees: counts from the last contact on the monotonic clock; the wall clock covers the time between two runs of the agent. The time
 // is saved only if a service needs it (`disconnect.stop_after_s`), every ten seconds. After a crash, the outage may therefore seem up to
 // ten seconds longer.
-import { asJson, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { asJson, type StateFiles } from '#platform/system/state-files.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
 

@@ -1,7 +1,7 @@
 // Tests that every CaddyAdmin must pass: the real Caddy and the simulated one.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { CaddyAdmin } from '#runtime/ports.ts';
+import type { CaddyAdmin } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 
 export interface CaddyUnderTest {

@@ -1,7 +1,7 @@
 // Tests that every Engine must pass, real or simulated.
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
-import type { Engine, Unit, UnitSpec } from '#runtime/ports.ts';
+import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 
 export interface EngineUnderTest {

@@ -1,7 +1,7 @@
 // Tests that every ProcessStarter must pass: the real one and the simulated one.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Launch, ProcessSpec, ProcessStarter } from '#runtime/ports.ts';
+import type { Launch, ProcessSpec, ProcessStarter } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 
 export interface StarterUnderTest {

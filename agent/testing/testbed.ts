@@ -1,8 +1,8 @@
 // For tests: a simulated machine and store, a client that acts as the controller, and runs of the real agent.
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Log } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Log } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { Assignment, IngressTable, Liveness, Node, ServiceInstance } from '#model/generated.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';

@@ -4,9 +4,9 @@
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import PQueue from 'p-queue';
-import { isOutdated } from '#plan/usage/volumes.ts';
-import type { Clock } from '#runtime/ports.ts';
-import { followTool } from '#runtime/system/exec.ts';
+import { isOutdated } from '#plan/volumes/report.ts';
+import type { Clock } from '#platform/ports.ts';
+import { followTool } from '#platform/system/exec.ts';
 
 export interface DirectorySize {
   /** Undefined if it could not be measured. */

@@ -6,9 +6,9 @@ import { appProcessPrefix } from '#model/unit-names.ts';
 import type { Driver, Unit } from '#plan/shared/unit.ts';
 import { familyOf, groupFiles, trafficOf, usageOfFamily, usageOfGroup, usageOfMachine } from '#plan/usage/files.ts';
 import type { DiskSpace, Usage } from '#plan/usage/usage.ts';
-import { type KernelProcess, kernelProcess } from '#runtime/system/procfs.ts';
-import { Slices } from '#runtime/time/time-slices.ts';
-import type { DockerStats } from '#agent/docker/stats.ts';
+import { type KernelProcess, kernelProcess } from '#platform/system/procfs.ts';
+import { Slices } from '#platform/time/time-slices.ts';
+import type { DockerStats } from '#agent/drivers/docker/stats.ts';
 
 export interface RunningUnit {
   driver: Driver;

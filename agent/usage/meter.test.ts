@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Registry } from 'prom-client';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { Usage } from '#plan/usage/usage.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import type { RunningUnit } from './measure.ts';
 import { UsageMeter } from './meter.ts';

@@ -4,7 +4,7 @@ import type { Resources } from '#model/generated.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { driverOf } from '#plan/shared/unit.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/usage/usage.ts';
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { Measure, RunningUnit } from './measure.ts';
 
 export interface UsageMeterOptions {

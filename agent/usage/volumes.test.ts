@@ -9,8 +9,8 @@ import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { seededRandom } from '#runtime/random.ts';
-import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
+import { seededRandom } from '#platform/random.ts';
+import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { DirectorySizes } from './directory-sizes.ts';
 import { NodeVolumes } from './volumes.ts';
 

@@ -3,10 +3,10 @@
 import { mountedVolumes, shareableVolumes } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';
-import type { VolumeReport } from '#pki/api/protocol.ts';
+import type { VolumeReport } from '#api/protocol.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
-import type { NodeVolume } from '#plan/usage/volumes.ts';
-import type { Clock, Engine } from '#runtime/ports.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+import type { Clock, Engine } from '#platform/ports.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
 
 export interface NodeVolumesOptions {

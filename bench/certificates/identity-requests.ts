@@ -1,7 +1,7 @@
 // Requests certificates for many nodes, spread over a given time, in a separate thread. Answers with the number of certificates received.
 import { Agent, request } from 'node:https';
 import { parentPort, workerData } from 'node:worker_threads';
-import { paths } from '#pki/api/protocol.ts';
+import { paths } from '#api/protocol.ts';
 import type { RequesterData } from './identity.ts';
 
 const { ca, nodes, port, services } = workerData as RequesterData;

@@ -8,7 +8,7 @@ import { encodeRecord } from '#model/entry.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import type { Store } from '#runtime/ports.ts';
+import type { Store } from '#platform/ports.ts';
 import type { App } from './app.ts';
 import { clusterId, type Identities } from './identities.ts';
 import type { Listener, Path, Proxy } from './proxy.ts';

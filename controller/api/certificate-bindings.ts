@@ -1,7 +1,7 @@
 // Records the latest certificate of each service. When 500 nodes renew at once, all would write the same key, so each controller writes
 // only its newest certificate now and then, and no request waits for it.
 // Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
-import type { Clock, Log, Store, Timer } from '#runtime/ports.ts';
+import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { CertificateBinding } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';

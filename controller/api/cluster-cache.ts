@@ -3,8 +3,8 @@
 // effect.
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
-import { retryOnce } from '#runtime/exceptions.ts';
-import type { Clock, Guard, KeyValue, Log, Random, Store } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, Controller, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';

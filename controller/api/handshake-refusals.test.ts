@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemClock } from '#runtime/time/clock.ts';
-import type { Clock, Log } from '#runtime/ports.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import type { Act } from '#plan/security/audit-chain.ts';
 import { Refusals } from './handshake-refusals.ts';
 

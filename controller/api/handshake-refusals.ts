@@ -2,8 +2,8 @@
 // Guarantees: limited memory; counts are kept and retried if the store fails; continuous refusals do not push other acts out of the audit
 // chain, whose length is limited.
 // Callers must: call `flush` at the end.
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Log, Timer } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 
 export interface Refused {

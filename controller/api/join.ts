@@ -3,7 +3,7 @@
 // transaction before the certificate is returned; a replayed request is refused. Machines without a token wait in the store, in a limited
 // list, and are identified by their key.
 import { timingSafeEqual } from 'node:crypto';
-import type { Guard, KeyValue } from '#runtime/ports.ts';
+import type { Guard, KeyValue } from '#platform/ports.ts';
 import { senderOf } from '#model/address.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -14,7 +14,7 @@ import { timestamp } from '#model/time.ts';
 import { type CertificateRequest, readCsr } from '#pki/x509/csr.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
 import { readPem } from '#pki/x509/pem.ts';
-import type { JoinRequest } from '#pki/api/protocol.ts';
+import type { JoinRequest } from '#api/protocol.ts';
 import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
 import {
   type Admission,
@@ -31,9 +31,9 @@ import {
 import { revocationsOf } from '#plan/security/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { machineToReplace } from '#plan/security/waiting-machines.ts';
-import { FailureLimit } from '#runtime/net/rate-limit.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
 import { denied, isDone, refuseForeignNames, revocationWrite, type Signed, type Signing, type SigningOptions } from './sign.ts';
-import { KeyedMutex } from '#runtime/keyed-mutex.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
 
 const maxAttempts = 16;
 

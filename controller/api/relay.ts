@@ -4,14 +4,14 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { HttpsListener } from '#runtime/net/https-listener.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
+import type { HttpsListener } from '#platform/net/https-listener.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import type { ClientCertificate } from '#model/generated.ts';
-import { requestUpgrade } from '#pki/api/agent-client.ts';
-import { parseRelayPath } from '#pki/api/agent-protocol.ts';
-import { findAgent } from '#pki/clients/find-agent.ts';
-import { ClientGate, refuse } from '#pki/clients/gate.ts';
-import { type ClientIdentity, registerClient } from '#pki/clients/register.ts';
+import { requestUpgrade } from '#api/agent-client.ts';
+import { parseRelayPath } from '#api/agent-protocol.ts';
+import { findAgent } from '#api/clients/find-agent.ts';
+import { ClientGate, refuse } from '#api/clients/gate.ts';
+import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 
 export interface RelayOptions {
   store: Store;

@@ -12,7 +12,7 @@ import {
   mostImages,
   type RefusalsReport,
   type VolumeReport,
-} from '#pki/api/protocol.ts';
+} from '#api/protocol.ts';
 
 const usualBytes = 16_384;
 const longestImage = 512;

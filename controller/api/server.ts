@@ -1,5 +1,5 @@
 // The controller's API for machines: joining, certificates, trusted roots. Every controller serves it, leader or not;
-// src/pki/api/protocol.ts defines it.
+// src/api/protocol.ts defines it.
 // Guarantees: a caller without a valid node certificate or token gets 401, whatever else is wrong; each refusal is logged with its reason
 // and request id, and counted in the audit, never with a secret; sizes, times, connections and open work are limited; no input ends the
 // program. join.ts and sign.ts decide what a caller gets.
@@ -7,19 +7,19 @@ import { X509Certificate } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import PQueue from 'p-queue';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
-import { Slices } from '#runtime/time/time-slices.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import { Slices } from '#platform/time/time-slices.ts';
 import { isLocalHost, senderOf } from '#model/address.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/errors.ts';
 import type { Controller } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
-import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } from '#pki/api/protocol.ts';
-import { isRelayed } from '#pki/api/agent-protocol.ts';
+import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } from '#api/protocol.ts';
+import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { explainReason } from '#model/reasons.ts';
-import type { StoreRefusal } from '#plan/storage/store-trust.ts';
+import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import { AuthorityWatch } from './watch-authorities.ts';
 import {
@@ -32,7 +32,7 @@ import {
   readRefusals,
   readVolumeReport,
 } from './request-body.ts';
-import { FailureLimit } from '#runtime/net/rate-limit.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
 import { Joining, SpentToken, WrongToken } from './join.ts';
 import { type ClusterCache, openClusterCache } from './cluster-cache.ts';
 import { advertised, type Listener, openListener } from './tls-listener.ts';

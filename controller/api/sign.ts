@@ -4,9 +4,9 @@
 // before it is returned. Runs on any controller.
 // Callers must: authenticate the node.
 import type { KeyObject } from 'node:crypto';
-import type { Clock, Guard, KeyValue, Log, Random, Store } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
-import { Slices } from '#runtime/time/time-slices.ts';
+import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { Slices } from '#platform/time/time-slices.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/generated.ts';
@@ -22,7 +22,7 @@ import type { AuditChain } from '#store/audit/chain.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
 import { LatestBindings } from './certificate-bindings.ts';
 import type { ClusterCache } from './cluster-cache.ts';
-import { KeyedMutex } from '#runtime/keyed-mutex.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
 
 /** Attempts while other controllers write the same record. */
 const maxAttempts = 32;

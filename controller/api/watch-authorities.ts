@@ -1,7 +1,7 @@
 // Applies the store's record of the authorities to this controller: which CA signs, which roots are trusted.
 // Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing, as this process last
 // read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
-import type { Clock, KeyValue, Log, Store } from '#runtime/ports.ts';
+import type { Clock, KeyValue, Log, Store } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';

@@ -1,8 +1,8 @@
 // The leader compacts the store's history, so that it does not grow without limit.
 // Guarantees: never compacts revisions younger than `keepMs`, so that a watch can resume after an interruption of that length.
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
-import { repeat } from '#runtime/time/periodic.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 
 export interface CompactionOptions {

@@ -1,8 +1,8 @@
 // Writes this controller's record: the addresses of its API, and its CAs. A lease deletes the record soon after the process has ended.
 import { hostname } from 'node:os';
-import { noteException } from '#runtime/exceptions.ts';
-import type { Clock, Guard, Log, Random, Store } from '#runtime/ports.ts';
-import { version } from '#runtime/version.ts';
+import { noteException } from '#platform/exceptions.ts';
+import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
+import { version } from '#platform/version.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { Controller } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';

@@ -2,8 +2,8 @@
 // Guarantees: deletes the events with the oldest updates first, and only above the limit; never delays a plan.
 // Callers must: apply every change set of a mirror of the cluster, in order, and call `stop`.
 import type { ChangeSet } from '#store/follow.ts';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Guard, Log, Store, Timer } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Guard, Log, Store, Timer } from '#platform/ports.ts';
 import { parseKey } from '#model/keys.ts';
 import { commit } from '#store/commit.ts';
 

@@ -1,6 +1,6 @@
 // Deletes old join tokens, waiting machines, and the records of people's expired certificates. Every controller does so: each deletion is guarded by the revision that it read.
-import type { Clock, Log, Random, Store, Timer } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
+import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/entry.ts';
 import { prefixOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';

@@ -4,8 +4,8 @@
 // does not delay a rotation. Repeats the check only while the cluster has more than one CA.
 // Callers must: call `close`.
 import type { X509Certificate } from 'node:crypto';
-import { noteException } from '#runtime/exceptions.ts';
-import type { Clock, Timer } from '#runtime/ports.ts';
+import { noteException } from '#platform/exceptions.ts';
+import type { Clock, Timer } from '#platform/ports.ts';
 import type { Controller } from '#model/generated.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { Authorities } from '#pki/ca/authority.ts';

@@ -1,7 +1,7 @@
 // The controller's client certificate for the store, which it signs itself and keeps in memory only.
 // Guarantees: uses the signing CA of the cluster as soon as that is known, and before that each local CA in order, because the store may
 // not trust all of them. Renews the certificate at half of its lifetime.
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';

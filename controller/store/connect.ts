@@ -1,8 +1,8 @@
 // Connects the controller to its store: with a certificate that it signs itself, and over TLS as soon as the store supports it.
-import type { ClusterSection } from '#runtime/config.ts';
-import { systemClock } from '#runtime/time/clock.ts';
-import type { Log, Store } from '#runtime/ports.ts';
-import { systemRandom } from '#runtime/random.ts';
+import type { ClusterSection } from '#platform/config.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import type { Log, Store } from '#platform/ports.ts';
+import { systemRandom } from '#platform/random.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';

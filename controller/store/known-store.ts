@@ -1,9 +1,9 @@
 // Remembers the identity of the store, so that the controller notices another or an older store.
 // Guarantees: with a file, the identity survives restarts; the controller fails at its start if it can't write that file.
-import type { HistoryMark } from '#plan/storage/store-history.ts';
-import type { StateFiles } from '#runtime/system/state-files.ts';
+import type { HistoryMark } from '#plan/store/store-history.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
 import { PhotonError } from '#model/errors.ts';
-import { parseStoreMemory, type StoreMemory, type StoreTrust, type StoreView, trustStore } from '#plan/storage/store-trust.ts';
+import { parseStoreMemory, type StoreMemory, type StoreTrust, type StoreView, trustStore } from '#plan/store/store-trust.ts';
 
 interface Kept {
   clusterId: string;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { StoreClient } from '#plan/storage/access-roles.ts';
-import type { StoreUserStep } from '#plan/storage/user-changes.ts';
+import type { StoreClient } from '#plan/access/access-roles.ts';
+import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { EtcdUserSync } from './sync-etcd-users.ts';
 

@@ -1,9 +1,9 @@
 // The leader creates etcd users for new nodes, and deletes those of deleted nodes.
 // Guarantees: never delays a plan; changes nothing while etcd's authentication is off; retries after a failure.
 // Callers must: call `sync` only while they lead and know all nodes, including those with broken records, and call `close`.
-import type { Clock, Log } from '#runtime/ports.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
-import { clientsOf } from '#plan/storage/access-roles.ts';
+import { clientsOf } from '#plan/access/access-roles.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
 
 export interface EtcdUserSyncOptions {

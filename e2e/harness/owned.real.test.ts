@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { isAlive, kernelProcess } from '#runtime/system/procfs.ts';
+import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import { labelledContainers } from './containers.ts';
 import { type DockerEngineHandle, ensureDocker } from './servers/dockerd.ts';
 import { waitFor } from './scratch.ts';

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { isAlive, kernelProcess, processesNaming } from '#runtime/system/procfs.ts';
+import { isAlive, kernelProcess, processesNaming } from '#platform/system/procfs.ts';
 
 /** Prefixes of directory names, by kind. */
 export const kinds = { run: 'photoncloud-run-', docker: 'photoncloud-docker-', net: 'photoncloud-net-' } as const;

@@ -3,8 +3,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaultServiceRange } from '#model/service-range.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
-import { findProgram } from '#runtime/system/exec.ts';
-import { removeLocalRange, removeTable } from '#runtime/system/packet-filter.ts';
+import { findProgram } from '#platform/system/exec.ts';
+import { removeLocalRange, removeTable } from '#platform/system/packet-filter.ts';
 import { isRefused } from './real-parts.ts';
 
 /** Removes the tables of all agents with a data directory in `dir`. */

@@ -1,6 +1,6 @@
 // node remove-abandoned.ts [OWNER]: removes everything that ended runs have left. With OWNER it first waits for the end of that run.
 import { existsSync } from 'node:fs';
-import { lockDirectory } from '#runtime/system/directory-lock.ts';
+import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { removeNet } from '#e2e/hosts/net.ts';
 import { removeEngine } from './servers/dockerd.ts';
 import { abandoned, endProcesses, isRunning, kinds, processesOfAbandoned } from './owned.ts';

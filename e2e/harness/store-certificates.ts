@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { StoreClient } from '#plan/storage/access-roles.ts';
+import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { EtcdOptions } from './servers/etcd.ts';
 
 export interface ClientFiles {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createServer } from 'node:tls';
 import { createAuthorities } from '#pki/ca/authority.ts';
-import { findRoot } from '#pki/api/find-root.ts';
+import { findRoot } from '#api/find-root.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';

@@ -46,14 +46,14 @@ export const longest = [
   'src/',
 ];
 
-const background = ['src/plan/', 'src/model/', 'e2e/sim/'];
+const background = ['src/plan/', 'src/compose/', 'src/model/', 'e2e/sim/'];
 
 /** The files below each of these folders share a process, unless they need real parts. The first match counts. */
 export const shared = [
   ...background,
-  ...['api', 'process'].map((name) => `agent/${name}/`),
+  ...['api', 'drivers/process'].map((name) => `agent/${name}/`),
   ...['http2', 'inbound', 'names', 'processes'].map((name) => `mesh-agent/${name}/`),
-  ...['chainfire', 'cli', 'runtime'].map((name) => `src/${name}/`),
+  ...['chainfire', 'cli', 'platform'].map((name) => `src/${name}/`),
   'agent/',
   'controller/',
   'mesh-agent/',

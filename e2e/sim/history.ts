@@ -1,6 +1,6 @@
 // The history of the store, from its own watch, with one call per revision, in order. Guarantees: `stored` is the content of the store
 // after the last reported revision, independent of what any program believes.
-import type { Clock, WatchEvent } from '#runtime/ports.ts';
+import type { Clock, WatchEvent } from '#platform/ports.ts';
 import { updateOf } from '#model/defaults.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/generated.ts';

@@ -1,7 +1,7 @@
 // Runs fifty idle nodes with the real agents and controllers, and checks what they write and how often.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { WatchEvent } from '#runtime/ports.ts';
+import type { WatchEvent } from '#platform/ports.ts';
 import { parseKey } from '#model/keys.ts';
 import { missing } from './converged.ts';
 import { History } from './history.ts';

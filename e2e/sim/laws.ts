@@ -1,6 +1,6 @@
 // Laws: invariants of the records, checked after every revision of the store, whatever faults occur.
 // Each law allows for information that the writer could not have yet, because its view may be some seconds old.
-import type { WatchEvent } from '#runtime/ports.ts';
+import type { WatchEvent } from '#platform/ports.ts';
 import type { Assignment, Event, Node, ServiceInstance, ServiceRevision, Volume } from '#model/generated.ts';
 import { dataVolumes, replicasOf } from '#model/defaults.ts';
 import { keyOf, leaderKey, parseKey } from '#model/keys.ts';

@@ -2,7 +2,7 @@
 // Guarantees: after the end of a run none of its timers fires, no call returns and no event arrives. Transactions that were already sent
 // still reach the store, as in reality.
 import type { Life } from '#agent/testing/simulated/gate.ts';
-import type { Clock, Store, Timer } from '#runtime/ports.ts';
+import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 
 const never = <T>(): Promise<T> => new Promise<T>(() => undefined);

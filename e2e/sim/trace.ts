@@ -1,6 +1,6 @@
 // The trace of a run, with a digest of all its lines: two runs of the same seed must have the same digest.
 import { createHash } from 'node:crypto';
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 
 const keptLines = 4000;
 

@@ -2,7 +2,7 @@
 // Guarantees: all addresses are valid, as far as a text can show; `digest` is the SHA-256 of the file's bytes.
 import { createHash } from 'node:crypto';
 import { isIPv4, isIPv6 } from 'node:net';
-import { parseConfig } from '#runtime/config.ts';
+import { parseConfig } from '#platform/config.ts';
 import type { CalledPort } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Environment, Service } from '#model/generated.ts';

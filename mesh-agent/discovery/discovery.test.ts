@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import { seededRandom } from '#platform/random.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { withNewMark } from '#plan/storage/store-history.ts';
+import { withNewMark } from '#plan/store/store-history.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { Discovery } from './discovery.ts';
 

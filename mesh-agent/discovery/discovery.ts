@@ -3,12 +3,12 @@
 // so that callers can refuse. While the store is unreachable, the last known records stay in effect, future revocations still start on
 // time, and `staleMs` reports the age.
 import { join } from 'node:path';
-import { contain } from '#runtime/exceptions.ts';
-import { diskFiles } from '#runtime/system/files.ts';
-import { createStateFiles, type StateFiles } from '#runtime/system/state-files.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import type { ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, Service, ServiceInstance } from '#model/generated.ts';
-import { repeat } from '#runtime/time/periodic.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/address.ts';
 import { calledProtocolOf, extraPortsOf } from '#model/defaults.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';

@@ -4,8 +4,8 @@
 // older or foreign store removes nothing. Records are saved on disk for a restart without the store.
 // Callers must: call `close`.
 import type { Change, ChangeSet } from '#store/follow.ts';
-import { contain, noteException } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#runtime/ports.ts';
+import { contain, noteException } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import { parseEntry } from '#model/entry.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
@@ -17,7 +17,7 @@ import {
   type StoreRefusal,
   trustStore,
   viewOfStore,
-} from '#plan/storage/store-trust.ts';
+} from '#plan/store/store-trust.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { StateFile } from './state-file.ts';
 

@@ -4,8 +4,8 @@
 // connection after an exception.
 import type { Duplex } from 'node:stream';
 import type { Backlog } from '#http2/backlog.ts';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Timer } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Timer } from '#platform/ports.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';

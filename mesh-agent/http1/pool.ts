@@ -2,8 +2,8 @@
 // Guarantees: returns only connected streams, with a verified peer if TLS is used; after `retire`, idle connections close at once and busy
 // ones after their request.
 import type { Socket } from 'node:net';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Timer } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Timer } from '#platform/ports.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { Upstream } from './upstream.ts';
 

@@ -3,8 +3,8 @@
 // in any framing; buffers no more than the streams do; a disconnected client or an exception ends the request. The result `unsent` means
 // that no byte of the request was sent, `unanswered` that no byte of a response arrived: the caller decides about a retry.
 import { errorHeader } from '#client/failures.ts';
-import { endOwner } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { endOwner } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { ownInRequests } from './reserved-headers.ts';
 import { type IdleLimits, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Dropped, type Fields, passedTrailers } from './headers.ts';

@@ -1,7 +1,7 @@
 // HTTP/1 connections to the mesh agent, and the handling of their requests.
 import type { Duplex } from 'node:stream';
 import type { Backlog } from '#http2/backlog.ts';
-import { endOwner } from '#runtime/exceptions.ts';
+import { endOwner } from '#platform/exceptions.ts';
 import { thrownFailure } from '#mesh-agent/io/call-failure.ts';
 import type { RequestHead } from './message-head.ts';
 import { Downstream, type DownstreamOptions, type DownstreamOwner } from './downstream.ts';

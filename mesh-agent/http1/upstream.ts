@@ -3,8 +3,8 @@
 // response ends the connection, and the response's user is notified.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { contain, noteException } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain, noteException } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { beginsWithSettings } from '#http2/frames.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';

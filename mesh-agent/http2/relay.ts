@@ -3,8 +3,8 @@
 // truncated response never looks complete; a request that the upstream has certainly not processed (RFC 9113 §8.7) is reported as `unsent`
 // if its whole body is still available.
 import { errorHeader } from '#client/failures.ts';
-import { contain, endOwner } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain, endOwner } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { type Field, knownField, valueOf } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';
 import type { Reset, Stream, StreamUser } from '#http2/stream.ts';

@@ -1,8 +1,8 @@
 // HTTP/2 connections to the mesh agent, and the handling of their requests.
 // Guarantees: the cost of one connection is limited, and it affects no other; a drain sends GOAWAY and lets requests finish.
 import type { Duplex } from 'node:stream';
-import { contain, endOwner, type Owner } from '#runtime/exceptions.ts';
-import type { Clock, Random } from '#runtime/ports.ts';
+import { contain, endOwner, type Owner } from '#platform/exceptions.ts';
+import type { Clock, Random } from '#platform/ports.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Http2Limits } from '#http2/limits.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';

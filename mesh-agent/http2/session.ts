@@ -2,8 +2,8 @@
 // Guarantees: accepts no new requests after the peer sends GOAWAY, refuses some, is silent, or has seen so many cancelled requests that it
 // may close the connection; notices a dead peer while requests wait; closes when idle.
 import type { Duplex } from 'node:stream';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';

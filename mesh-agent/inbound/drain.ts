@@ -1,8 +1,8 @@
 // Closes the connections of a draining instance one after another, so that its callers do not all reconnect when the app stops.
 // Guarantees: idle connections close evenly over the drain, the longest idle first; a busy one stays until it is idle or the drain ends;
 // without another instance, all stay until the end.
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 
 type Use = Pick<Joined, 'quietMs' | 'isAwaited'>;

@@ -1,7 +1,7 @@
 // Forwards HTTP requests to the app, with the caller's identity from the TLS handshake, which a caller cannot forge.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Clock, Random } from '#runtime/ports.ts';
+import type { Clock, Random } from '#platform/ports.ts';
 import { knownField } from '#http2/field.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Address } from '#mesh-agent/config/config.ts';

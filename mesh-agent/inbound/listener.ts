@@ -10,8 +10,8 @@
 import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { contain, containEach } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Timer } from '#runtime/ports.ts';
+import { contain, containEach } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
 import { senderOf } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { presentedLeaf, type TlsFacts, verifyPeer } from '#pki/verify.ts';

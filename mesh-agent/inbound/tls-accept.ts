@@ -3,7 +3,7 @@
 // leaks 5 KB of native memory per connection in Node 24.21, as it reads each client's chain.
 import type { Socket } from 'node:net';
 import { type SecureContext, TLSSocket } from 'node:tls';
-import { contain } from '#runtime/exceptions.ts';
+import { contain } from '#platform/exceptions.ts';
 import type { TlsFacts } from '#pki/verify.ts';
 
 /** Undocumented parts of a socket that node:tls's own server uses. */

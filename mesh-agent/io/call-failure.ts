@@ -1,7 +1,7 @@
 // A call that the mesh agent could not make, with the error code for its caller.
 import { STATUS_CODES } from 'node:http';
 import { errorHeader, type MeshFailureCode, meshFailures } from '#client/failures.ts';
-import { noteException } from '#runtime/exceptions.ts';
+import { noteException } from '#platform/exceptions.ts';
 
 /** `message` is one line for people, in the response's body and the log. */
 export class CallFailure extends Error {

@@ -2,7 +2,7 @@
 // Guarantees: a client that leaves messages unread gets slower first; then its new calls are refused; at last it loses the connection with
 // the most unread bytes. Other clients are not affected.
 import type { Duplex } from 'node:stream';
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { defaultLimits, type Http2Limits } from '#http2/limits.ts';
 import { CallFailure } from './call-failure.ts';

@@ -2,8 +2,8 @@
 // Guarantees: works with bytes that arrive one at a time; the total wait is limited; if a stream ends or fails early, returns what is
 // known.
 import type { Duplex } from 'node:stream';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 
 /**
  * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data in time (in some

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MessageChannel } from 'node:worker_threads';
-import { SimulatedClock, systemClock } from '#runtime/time/clock.ts';
+import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { Alarm } from './resettable-timeout.ts';
 
 const owner = { destroy: assert.fail };

@@ -1,6 +1,6 @@
 // A deadline that each request can reset without creating a new timer.
-import { contain, type Owner } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain, type Owner } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 
 export class Alarm {
   readonly #clock: Clock;
@@ -12,7 +12,7 @@ export class Alarm {
 
   /**
    * Calls `ring` when the deadline passes without `clear` or a later `set`. An exception destroys the owner (see
-   * src/runtime/exceptions.ts).
+   * src/platform/exceptions.ts).
    */
   constructor(clock: Clock, what: string, owner: Owner, ring: () => void) {
     this.#clock = clock;

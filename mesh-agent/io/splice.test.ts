@@ -5,9 +5,9 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { silentLog } from '#runtime/log.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { silentLog } from '#platform/log.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { type Joined, resetStream, type SpliceOptions, splice } from './splice.ts';
 

@@ -1,7 +1,7 @@
 // The bytes that wait in a connection because a peer does not read them, as a part of its client's backlog.
 // Guarantees: counts at once what exceeds the buffer of a stream; a connection that must make room is destroyed.
 import type { Duplex } from 'node:stream';
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { Backlog } from '#http2/backlog.ts';
 
 export class UnreadBytes {

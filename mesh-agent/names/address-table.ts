@@ -2,8 +2,8 @@
 // Guarantees: without the store, the saved addresses stay in effect, also after a restart; an address that was released leads to its
 // previous service only, whose name no longer resolves.
 import { calledName } from '#model/address.ts';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { ServiceAddress } from '#model/generated.ts';
 import { isInServiceRange, type ServiceRange } from '#model/service-range.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';

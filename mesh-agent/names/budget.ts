@@ -1,5 +1,5 @@
 // Limits what each caller may use of the DNS server, so that one container cannot slow down the others.
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 
 /** What a caller may have open at the same time. */
 interface Open {

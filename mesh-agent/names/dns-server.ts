@@ -2,8 +2,8 @@
 // Guarantees: no message ends the process or makes it use more than a small, fixed amount of memory; a caller beyond its budget gets no
 // answers, and the others do; queries from outside of the machine are ignored.
 import type { Socket } from 'node:net';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';

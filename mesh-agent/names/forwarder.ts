@@ -4,8 +4,8 @@
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6 } from 'node:net';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { firstMessage, framed, isAnswerTo, rcodeOf, withId } from './dns-message.ts';
 import type { HostResolvers } from './host-resolvers.ts';
 

@@ -3,7 +3,7 @@
 // ask itself.
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 
 export interface HostResolversOptions {
   file: string;

@@ -3,8 +3,8 @@
 // unknown is refused, never forwarded. The next process shares the sockets before this one closes them.
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
-import { contain, containEach } from '#runtime/exceptions.ts';
-import type { Clock, Log } from '#runtime/ports.ts';
+import { contain, containEach } from '#platform/exceptions.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import { isLoopback } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { dnsAddressOf, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';

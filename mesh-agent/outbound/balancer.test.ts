@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { seededRandom } from '#platform/random.ts';
 import { Balancer } from './balancer.ts';
 
 const keys = ['a', 'b', 'c'];

@@ -3,7 +3,7 @@
 // measurements fade, so that a recovered endpoint is used again.
 // Guarantees: a failure counts as a slow response; an endpoint with repeated failures is ejected for a growing time, but at least half of
 // all endpoints stay in use.
-import type { Clock, Random } from '#runtime/ports.ts';
+import type { Clock, Random } from '#platform/ports.ts';
 import type { ResolvedTraffic } from '#model/defaults.ts';
 
 /** Measurements of one endpoint. */

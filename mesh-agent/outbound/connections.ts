@@ -3,7 +3,7 @@
 // connection is reset if policies no longer allow it, or if a certificate of either side was revoked.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/address.ts';
-import type { Clock, Log } from '#runtime/ports.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import type { Transport } from '#plan/security/mtls-policy.ts';
 import type { Refusals } from '#plan/security/refusal-counts.ts';
 import { type Dialled, dial } from './dial.ts';

@@ -3,8 +3,8 @@
 // with a valid and unrevoked certificate. Never falls back to plaintext after a TLS error.
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type DetailedPeerCertificate, TLSSocket } from 'node:tls';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { type PeerVerdict, presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import type { Transport } from '#plan/security/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';

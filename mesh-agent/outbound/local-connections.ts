@@ -1,7 +1,7 @@
 // Connections that a service's own app has opened, on a port of its own or to a virtual address.
 import { createServer, type Server, type Socket } from 'node:net';
-import { containEach } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { containEach } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { LocalAddress } from '#mesh-agent/config/config.ts';
 import { closeServer, drained, listen } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';

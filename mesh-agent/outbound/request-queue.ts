@@ -1,6 +1,6 @@
 // Queues calls that wait for a free, returning or new instance, with limits of number and time.
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 
 export class Waiting {
   readonly #clock: Clock;

@@ -3,8 +3,8 @@
 // may have arrived is repeated only if it is idempotent, within a retry budget; a call waits for an instance only for a limited time, in a
 // limited queue; a call ends by its deadline.
 import type { Duplex } from 'node:stream';
-import { retryOnce } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random } from '#runtime/ports.ts';
+import { retryOnce } from '#platform/exceptions.ts';
+import type { Clock, Log, Random } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/address.ts';
 import { type ResolvedTraffic, trafficOf } from '#model/defaults.ts';
 import type { Field } from '#http2/field.ts';

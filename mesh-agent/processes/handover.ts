@@ -2,7 +2,7 @@
 // Guarantees: this process starts the next one, which listens on the same sockets before this one stops accepting; if the next one does not
 // serve in time, it is ended, and this one continues; the admin socket reports both until this one has ended.
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { Clock, Launch } from '#runtime/ports.ts';
+import type { Clock, Launch } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallView, ConnectionView } from '#model/sidecar-view.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';

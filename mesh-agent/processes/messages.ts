@@ -4,7 +4,7 @@
 import type { SendHandle } from 'node:child_process';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import type { Server } from 'node:net';
-import { contain } from '#runtime/exceptions.ts';
+import { contain } from '#platform/exceptions.ts';
 
 /** A child process, or this process towards its parent. */
 export interface End {

@@ -4,8 +4,8 @@
 // others end too, after their open streams.
 import { type ChildProcess, fork } from 'node:child_process';
 import { AggregatorRegistry, type Registry } from 'prom-client';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock, Log } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/sidecar-view.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from '#mesh-agent/admin.ts';

@@ -1,5 +1,5 @@
 // Logs one line per finished call, as the operator has configured.
-import type { Log, Random } from '#runtime/ports.ts';
+import type { Log, Random } from '#platform/ports.ts';
 
 /** off: none. errors: calls that the mesh could not make, and responses of 500 and above. sampled: these, and some of the others. all. */
 export const accessLogModes = ['off', 'errors', 'sampled', 'all'] as const;

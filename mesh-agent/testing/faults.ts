@@ -4,8 +4,8 @@
 // with its time, place and callers; each signal writes the memory in use after a collection.
 import { appendFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
-import { collectAll } from '#runtime/idle-gc.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { collectAll } from '#platform/idle-gc.ts';
+import { seededRandom } from '#platform/random.ts';
 
 /** Environment variables of the program. */
 export const faultSettings = { file: 'FAULTS_FILE', seed: 'FAULTS_SEED' } as const;

@@ -1,7 +1,7 @@
 // Hostile input for any port, one round at a time. It depends only on the seed.
 // Guarantees: a round ends within seconds, whatever the other side does, and leaves no connection open.
 import { connect, type Socket } from 'node:net';
-import type { Random } from '#runtime/ports.ts';
+import type { Random } from '#platform/ports.ts';
 import { data, continuation, endHeaders, frame, headers, kinds, ping, preface, reset, settings, windowUpdate } from './frames.ts';
 import { fields } from './hpack.ts';
 

@@ -7,7 +7,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { programFile } from '#e2e/harness/programs.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { exchange } from '#runtime/net/http-request.ts';
+import { exchange } from '#platform/net/http-request.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { defaultConfigDir, type Mesh } from './fixture.ts';
 

@@ -4,8 +4,8 @@
 // clients are answered between its requests, however many it sends at once.
 import type { Socket } from 'node:net';
 import PQueue from 'p-queue';
-import { contain } from '#runtime/exceptions.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { contain } from '#platform/exceptions.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';

@@ -1,6 +1,6 @@
 // What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an address.
 // Guarantees: a client that reaches a limit is refused, and others are not affected.
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { networkOf } from '#model/address.ts';
 import { Backlog } from '#http2/backlog.ts';
 

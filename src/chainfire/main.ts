@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 // photoncloud-chainfire: an etcd-compatible store for one machine.
-import { continueAfterExceptions } from '#runtime/exceptions.ts';
-import { createLog } from '#runtime/log.ts';
-import { runMain } from '#runtime/main.ts';
-import { serveHealth } from '#runtime/net/health-server.ts';
-import { exposure } from '#plan/storage/store-tls.ts';
+import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { createLog } from '#platform/log.ts';
+import { runMain } from '#platform/main.ts';
+import { serveHealth } from '#platform/net/health-server.ts';
+import { exposure } from '#plan/store/store-tls.ts';
 import { type ChainfireServer, startServer } from './server.ts';
 import { readSettings } from './settings.ts';
 

@@ -1,6 +1,6 @@
 // Metrics of the store. The metrics that dashboards and alerts for etcd need have etcd's names.
 import { Gauge } from 'prom-client';
-import { createRegistry } from '#runtime/net/health-server.ts';
+import { createRegistry } from '#platform/net/health-server.ts';
 import type { Store } from './store.ts';
 
 export type Metrics = ReturnType<typeof createRegistry>;

@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type PeerCertificate, type TLSSocket } from 'node:tls';
-import { fileError } from '#runtime/system/files.ts';
-import { startListening } from '#runtime/net/listen.ts';
-import type { Log } from '#runtime/ports.ts';
-import { peerUser } from '#runtime/system/procfs.ts';
+import { fileError } from '#platform/system/files.ts';
+import { startListening } from '#platform/net/listen.ts';
+import type { Log } from '#platform/ports.ts';
+import { peerUser } from '#platform/system/procfs.ts';
 import { PhotonError } from '#model/errors.ts';
 import { Revocations } from './auth/revocations.ts';
 import type { ClientLimits } from './clients.ts';

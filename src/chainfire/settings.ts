@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { parseCommandLine } from '#runtime/command-line.ts';
-import type { LogFormat, LogLevel } from '#runtime/log.ts';
-import { parseListen } from '#runtime/net/health-server.ts';
-import { version } from '#runtime/version.ts';
+import { parseCommandLine } from '#platform/command-line.ts';
+import type { LogFormat, LogLevel } from '#platform/log.ts';
+import { parseListen } from '#platform/net/health-server.ts';
+import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/errors.ts';
-import { exposedEndpoint, exposure, storeFiles, storeFilesDir } from '#plan/storage/store-tls.ts';
+import { exposedEndpoint, exposure, storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { type ClientLimits, defaultLimits } from './clients.ts';
 import { fileName } from './data/database.ts';
 import type { Address, TlsFiles } from './server.ts';

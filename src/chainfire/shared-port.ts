@@ -2,8 +2,8 @@
 // Guarantees: a client that sends nothing, or reads its page slowly, is disconnected.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { contain, containEach } from '#runtime/exceptions.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { contain, containEach } from '#platform/exceptions.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import type { Pages } from './answers.ts';
 import type { GrpcServer } from './grpc.ts';
 

@@ -4,7 +4,7 @@ import PQueue from 'p-queue';
 import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
-import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from '#pki/api/agent-client.ts';
+import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from '#api/agent-client.ts';
 import {
   type GoneInstance,
   gonePath,
@@ -14,14 +14,14 @@ import {
   usagePath,
   volumePath,
   volumesPath,
-} from '#pki/api/agent-protocol.ts';
-import { findRoot } from '#pki/api/find-root.ts';
-import { findAgent } from '#pki/clients/find-agent.ts';
+} from '#api/agent-protocol.ts';
+import { findRoot } from '#api/find-root.ts';
+import { findAgent } from '#api/clients/find-agent.ts';
 import { trustedRoots } from '#plan/security/ca-record.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
-import type { NodeVolume } from '#plan/usage/volumes.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import { type ClientIdentity, registerClient } from '#pki/clients/register.ts';
+import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { silentLog } from '#cli/apply/wait.ts';
 import type { Context } from '#cli/context.ts';
 import { listKind, readOne } from '#cli/output/records.ts';

@@ -1,5 +1,5 @@
 // Reads the cluster once as a controller sees it, so that commands can run the planner without writing.
-import { cronSchedules } from '#runtime/time/cron.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
 import { type Entry, parseEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';

@@ -1,6 +1,6 @@
 // Shared parts of the command line definitions.
 import { type Command, Option } from 'commander';
-import type { ClusterSection } from '#runtime/config.ts';
+import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/kinds.ts';
 import type { Context, StoreContext } from './context.ts';
 import { parseDuration } from './output/duration.ts';

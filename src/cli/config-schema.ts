@@ -1,5 +1,5 @@
 // The JSON Schema of ctl's configuration file. config-validator.ts is generated from it.
-import { clusterSection, type ConfigSchema } from '#runtime/config.ts';
+import { clusterSection, type ConfigSchema } from '#platform/config.ts';
 
 const { required: _required, ...openSection } = clusterSection;
 export const schema: ConfigSchema = {

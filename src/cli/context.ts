@@ -1,6 +1,6 @@
 // The context of every verb: the store, the cluster, and the output.
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
-import type { Clock, Random, Store } from '#runtime/ports.ts';
+import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { StoreOptions } from '#store/options.ts';

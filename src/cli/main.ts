@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process';
 import { hostname, userInfo } from 'node:os';
 import { buffer } from 'node:stream/consumers';
-import { runMain } from '#runtime/main.ts';
-import { become, findBeside } from '#runtime/system/exec.ts';
+import { runMain } from '#platform/main.ts';
+import { become, findBeside } from '#platform/system/exec.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Terminal } from './context.ts';
 import { runCommand } from './program.ts';

@@ -2,7 +2,7 @@
 import { accessSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { checkConfig, type ClusterSection, readConfig } from '#runtime/config.ts';
+import { checkConfig, type ClusterSection, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { OutputFormat } from './context.ts';
 import { validate } from './config-validator.ts';

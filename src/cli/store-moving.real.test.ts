@@ -9,9 +9,9 @@ import { type ClientFiles, StoreCertificates } from '#e2e/harness/store-certific
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire, subjects } from '#chainfire/testing/subjects.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
-import type { Store } from '#runtime/ports.ts';
+import type { Store } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { clientsOf } from '#plan/storage/access-roles.ts';
+import { clientsOf } from '#plan/access/access-roles.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { runHere, untilAnswered } from './testing/run.ts';

@@ -1,8 +1,8 @@
 // Explains which role may write a record, and checks it before a command that needs several transactions.
-import type { Operation, Store } from '#runtime/ports.ts';
+import type { Operation, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { clusterIn, parseKey } from '#model/keys.ts';
-import { roleToWrite } from '#plan/storage/access-roles.ts';
+import { roleToWrite } from '#plan/access/access-roles.ts';
 import { nameOf } from './kind.ts';
 
 /** Fails like a write of these keys if the store denies it, but writes nothing: the guard never holds, and rights are checked first. */

@@ -6,7 +6,7 @@
 // Callers must: read the body of the response, or call `discard()`.
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { parseCalledName } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { errorHeader, meshFailureOf } from './failures.ts';

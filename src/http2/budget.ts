@@ -1,5 +1,5 @@
 // A token bucket: how often a peer may do something.
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 
 export class Budget {
   readonly #burst: number;

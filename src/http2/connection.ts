@@ -3,8 +3,8 @@
 // the connection; malformed messages never reach a user; a stream's user gets exactly one end.
 // Callers must: leave the socket's data to this class, and call `consumed` for the bytes they received.
 import type { Duplex } from 'node:stream';
-import { contain, endOwner, retryOnce } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain, endOwner, retryOnce } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import { Budget } from './budget.ts';
 import { Blocks, type HeaderBlock } from './header-blocks.ts';
 import { type Field, sizeOf, valueOf } from './field.ts';

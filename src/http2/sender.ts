@@ -2,8 +2,8 @@
 // Guarantees: frames of one event-loop turn leave together, in the order of the calls; DATA stays within the peer's windows; waiting
 // streams alternate, one frame each; a peer that keeps asking without reading is disconnected.
 import type { Duplex } from 'node:stream';
-import { contain } from '#runtime/exceptions.ts';
-import type { Clock } from '#runtime/ports.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { Backlog } from './backlog.ts';
 import { sizeOf } from './field.ts';
 import { defaultWindow, errors, flags, frame, frameHead, frameTypes, headLength, maxFrame } from './frames.ts';

@@ -1,6 +1,6 @@
 // One request and its response on an HTTP/2 connection, from either side.
 // Guarantees: an exception in a stream's user ends this stream only.
-import { endOwner, retryOnce } from '#runtime/exceptions.ts';
+import { endOwner, retryOnce } from '#platform/exceptions.ts';
 import type { Field } from './field.ts';
 import { Http2Error, errors } from './frames.ts';
 

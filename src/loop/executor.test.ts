@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import { type ActionOutcome, createExecutor, type ExecutorOptions } from './executor.ts';
-import { silentLog } from '#runtime/log.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { silentLog } from '#platform/log.ts';
+import { seededRandom } from '#platform/random.ts';
 
 type Test = { kind: 'work'; key: string; reason: string; name: string } | { kind: 'fail'; key: string; reason: string; name: string };
 

@@ -7,8 +7,8 @@ import PQueue from 'p-queue';
 import { asPhotonError, type PhotonError } from '#model/errors.ts';
 import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/shared/backoff.ts';
 import type { Action } from '#plan/shared/plan.ts';
-import { noteException } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random } from '#runtime/ports.ts';
+import { noteException } from '#platform/exceptions.ts';
+import type { Clock, Log, Random } from '#platform/ports.ts';
 
 export type Handlers<A extends Action> = {
   [K in A['kind']]: (action: Extract<A, { kind: K }>, signal: AbortSignal) => Promise<void>;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import { seededRandom } from '#platform/random.ts';
 import { createRunner, type Pass, type RunnerOptions } from './runner.ts';
 
 function setUp(pass: RunnerOptions['pass'], more: Partial<RunnerOptions> = {}) {

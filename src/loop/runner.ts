@@ -3,8 +3,8 @@
 // runs at least every `fullEveryMs`; a failed pass is logged and retried with a growing backoff.
 // Callers must: decide from their own state in `pass`; a mark is only a hint.
 import { actionBackoff, pauseMs } from '#plan/shared/backoff.ts';
-import { contain, retryOnce } from '#runtime/exceptions.ts';
-import type { Clock, Log, Random, Timer } from '#runtime/ports.ts';
+import { contain, retryOnce } from '#platform/exceptions.ts';
+import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
 
 export interface Pass {
   /** Keys marked since the last pass: a hint. */

@@ -16,7 +16,7 @@ const reads = new RegExp(
 
 /** Files that read such text, and why they may. */
 const exceptions: Readonly<Record<string, string>> = {
-  'agent/docker/errors.ts': 'errors of the Docker Engine',
+  'agent/drivers/docker/errors.ts': 'errors of the Docker Engine',
   'agent/health/probe.ts': 'an error of Node.js without a code of its own',
   'controller/api/join.ts': 'a code, not a sentence',
   'mesh-agent/http2/request.ts': 'encodes a header',
@@ -26,12 +26,12 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/model/entry.ts': 'finds a code that an older agent left beside another reason',
   'src/model/errors.ts': 'removes the full stop of foreign text',
   'src/model/reasons.ts': 'removes the code before a text, as older programs write it',
-  'src/pki/api/client.ts': 'adds the code of Node.js unless its error has it',
+  'src/api/client.ts': 'adds the code of Node.js unless its error has it',
   'src/plan/security/audit-chain.ts': 'the field holds a number and a digest there',
-  'src/runtime/command-line.ts': 'errors of commander',
-  'src/runtime/config.ts': 'errors of the TOML parser',
-  'src/runtime/exceptions.ts': 'errors of V8',
-  'src/runtime/time/cron.ts': 'errors of croner',
+  'src/platform/command-line.ts': 'errors of commander',
+  'src/platform/config.ts': 'errors of the TOML parser',
+  'src/platform/exceptions.ts': 'errors of V8',
+  'src/platform/time/cron.ts': 'errors of croner',
   'src/store/etcd/access.ts': 'errors of etcd',
   'src/store/etcd/connection.ts': 'errors of OpenSSL',
   'src/store/etcd/watch.ts': 'errors of etcd',

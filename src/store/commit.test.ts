@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import type { Guard, Operation } from '#runtime/ports.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import type { Guard, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { commit, type Outcome, type Write, type WriteGroup } from './commit.ts';
 import { MemoryStore } from './testing/memory-store.ts';

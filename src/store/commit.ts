@@ -3,7 +3,7 @@
 // not affect the others. After a lost response the same transaction is sent again: its guards prevent a second write, and the keys show
 // whether the first one succeeded (an identical write of another client then counts as ours). The order of groups is arbitrary, except for
 // groups that share a key.
-import type { Guard, KeyValue, Operation, Store, TransactionResult } from '#runtime/ports.ts';
+import type { Guard, KeyValue, Operation, Store, TransactionResult } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { guardBytes, limits, operationBytes } from './limits.ts';
 

@@ -4,7 +4,7 @@
 // Callers must: prevent other writes to the target.
 import { createHash, type Hash } from 'node:crypto';
 import { PhotonError } from '#model/errors.ts';
-import { compareLateRecords, isWrittenLast, kindOf, type LateRecord } from '#plan/storage/migration.ts';
+import { compareLateRecords, isWrittenLast, kindOf, type LateRecord } from '#plan/store/migration.ts';
 import { EtcdConnection } from './etcd/connection.ts';
 import { revisionNumber } from './etcd/convert.ts';
 import type { StoreOptions } from './options.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { seededRandom } from '#platform/random.ts';
 import { leaderKey } from '#model/keys.ts';
 import { commit } from './commit.ts';
 import { campaign, type Election } from './election.ts';

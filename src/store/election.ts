@@ -2,9 +2,9 @@
 // Guarantees: at most one process holds the key, and transactions with `fence` succeed only while it does. A leader that gets no response
 // from the store for the duration of its lease deposes itself. After a crash another leader follows within a lease, after `close` at once.
 // Callers must: add `fence` to every write, stop acting at onDeposed, and call `close`.
-import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
-import { keepRunning } from '#runtime/time/periodic.ts';
+import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { holdLease, type LeaseHolder } from './lease.ts';
 

@@ -1,8 +1,8 @@
 // Finds the store's endpoints: as configured, until a controller reports that the store has moved, for example from http to https.
 // Guarantees: asks only while the store does not answer or refuses, and never after close; the next calls use new endpoints. No answer
 // leads from https to http.
-import type { Clock, Log, Random } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
+import type { Clock, Log, Random } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { type StoreOptions, logContact } from './options.ts';
 import type { TlsPin } from './tls-pin.ts';

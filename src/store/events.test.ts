@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { silentLog } from '#runtime/log.ts';
-import type { Files, Guard } from '#runtime/ports.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Files, Guard } from '#platform/ports.ts';
 import type { Event } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';

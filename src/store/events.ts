@@ -3,7 +3,7 @@
 // once per window, with a count of its events; events expire with a few shared leases; nothing is written while nothing happens. Writes are
 // guarded by revision and fence, so that a deposed writer writes none. Times are the writer's.
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
-import type { Clock, Files, Guard, KeyValue, Log, Store, Timer } from '#runtime/ports.ts';
+import type { Clock, Files, Guard, KeyValue, Log, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Event } from '#model/generated.ts';

@@ -3,9 +3,9 @@
 // a backup can reach the same revisions with another history. So a resumed watch begins with the last recent event: if the store does not
 // repeat that event, the prefix is listed again. A follower without a recent event is notified by those of other prefixes, and all of them
 // by the follower of the key that identifies the history.
-import type { Clock, KeyValue, Log, Random, Store, WatchEvent } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
-import { keepRunning } from '#runtime/time/periodic.ts';
+import type { Clock, KeyValue, Log, Random, Store, WatchEvent } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { KeyMap } from './key-map.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import type { KeyValue } from '#runtime/ports.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import { KeyMap } from './key-map.ts';
 
 const kvOf = (key: string, modRevision: number): KeyValue => ({ key, value: '', createRevision: 1, modRevision, version: 1, lease: '0' });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import type { Files } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import type { Files } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import { holdLease, type LeaseOptions } from './lease.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { TestLog } from './testing/helpers.ts';

@@ -2,9 +2,9 @@
 // Guarantees: calls onHeld first for each lease, and onLost once for each lost one; saves the id before onHeld. An unreachable store does
 // not lose a lease: only the store's answer does.
 // Callers must: write their keys again under the lease of the next onHeld, and call `close`.
-import type { Clock, Files, Log, Random, Store } from '#runtime/ports.ts';
-import { jittered } from '#runtime/random.ts';
-import { keepRunning } from '#runtime/time/periodic.ts';
+import type { Clock, Files, Log, Random, Store } from '#platform/ports.ts';
+import { jittered } from '#platform/random.ts';
+import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 
 export interface LeaseOptions {

@@ -1,9 +1,9 @@
 import type { ChangeSet } from './follow.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import type { Store } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import type { Store } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import { PhotonError } from '#model/errors.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { type Mirror, openMirror } from './mirror.ts';

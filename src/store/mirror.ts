@@ -4,9 +4,9 @@
 // resumes at the next revision. A prefix is listed again only if its history is gone (compacted, emptied, restored), and for rare
 // comparisons; handlers get all differences.
 // Callers must: call `close`. A handler that throws is logged, and the others run.
-import type { Clock, KeyValue, Log, Random, Store } from '#runtime/ports.ts';
+import type { Clock, KeyValue, Log, Random, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { jittered } from '#runtime/random.ts';
+import { jittered } from '#platform/random.ts';
 import { KeyMap } from './key-map.ts';
 import { covers } from '#model/keys.ts';
 import { type Change, type ChangeSet, type Follower, followPrefix } from './follow.ts';

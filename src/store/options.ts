@@ -1,5 +1,5 @@
 // Options of a connection to the store, from the settings in configuration files. Does not load etcd's client.
-import type { Log } from '#runtime/ports.ts';
+import type { Log } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { TlsPin } from './tls-pin.ts';
 

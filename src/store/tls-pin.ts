@@ -2,7 +2,7 @@
 // Guarantees: while the file exists, whatever it contains, every http endpoint becomes https. Only an operator deletes the file.
 import { lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectory } from '#runtime/system/files.ts';
+import { makeDirectory } from '#platform/system/files.ts';
 
 const text = `The store uses TLS, so programs that find this file never use plaintext with it.
 To allow plaintext again, delete this file and restart them.

@@ -1,6 +1,6 @@
 // A simulated Caddy: its running configuration is a tree, written path by path.
 import { PhotonError } from '#model/errors.ts';
-import type { CaddyAdmin } from '#runtime/ports.ts';
+import type { CaddyAdmin } from '#platform/ports.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 

@@ -1,6 +1,6 @@
 // A simulated disk: files by absolute path, which survive a crash of the agent.
-import { fileError } from '#runtime/system/files.ts';
-import type { Files } from '#runtime/ports.ts';
+import { fileError } from '#platform/system/files.ts';
+import type { Files } from '#platform/ports.ts';
 import type { Gate, Life } from './gate.ts';
 
 export class SimulatedFiles {

@@ -2,7 +2,7 @@
 // Guarantees: the same seed and the same calls give the same faults. A crashed agent gets no more answers and has no more effects; its
 // earlier effects stay.
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import type { Clock, Random } from '#runtime/ports.ts';
+import type { Clock, Random } from '#platform/ports.ts';
 
 export type Fault =
   /** The call fails without an effect. */

@@ -3,11 +3,11 @@
 // can share a machine, like two agents on one Docker engine.
 import { PhotonError } from '#model/errors.ts';
 import type { CallView } from '#model/sidecar-view.ts';
-import { createStateFiles, type StateFiles } from '#runtime/system/state-files.ts';
-import type { CaddyAdmin, Clock, Engine, PacketFilter, Prober, ProcessStarter, Random, SidecarAdmin, UnitSpec } from '#runtime/ports.ts';
+import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import type { CaddyAdmin, Clock, Engine, PacketFilter, Prober, ProcessStarter, Random, SidecarAdmin, UnitSpec } from '#platform/ports.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
-import { createProcessEngine } from '#agent/process/engine.ts';
+import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
 import { SimulatedCaddy } from './caddy.ts';

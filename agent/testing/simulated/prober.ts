@@ -1,5 +1,5 @@
 // Simulated probes: the listeners of the simulated machine answer.
-import type { Prober } from '#runtime/ports.ts';
+import type { Prober } from '#platform/ports.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
 

@@ -1,7 +1,7 @@
 // A simulated sidecar: while its process runs, it serves its configuration directory. If it is `deaf`, it serves its previous
 // configuration.
 import { createHash } from 'node:crypto';
-import type { ObservedProcess, SidecarAdmin } from '#runtime/ports.ts';
+import type { ObservedProcess, SidecarAdmin } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import type { Life } from './gate.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import type { UnitSpec } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';

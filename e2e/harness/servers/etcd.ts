@@ -11,7 +11,7 @@ import { programFile } from '#e2e/harness/programs.ts';
 import { noteStarted, ownDirectory } from '#e2e/harness/owned.ts';
 import { isHermetic, startsRealPart } from '#e2e/harness/real-parts.ts';
 import { freePort, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
-import { exchange } from '#runtime/net/http-request.ts';
+import { exchange } from '#platform/net/http-request.ts';
 
 const run = promisify(execFile);
 const readyTimeoutMs = 30_000;

@@ -5,7 +5,7 @@
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { familyOf, usedApi } from '#agent/docker/client.ts';
+import { familyOf, usedApi } from '#agent/drivers/docker/client.ts';
 
 export interface SocketProxy {
   /** Throws if the proxy has refused a request. */

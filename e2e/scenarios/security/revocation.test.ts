@@ -7,8 +7,8 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Condition } from '#model/generated.ts';
-import { callApi } from '#pki/api/client.ts';
-import { paths } from '#pki/api/protocol.ts';
+import { callApi } from '#api/client.ts';
+import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import {

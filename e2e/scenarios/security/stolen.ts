@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import type { Store } from '#runtime/ports.ts';
+import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import type { AgentHandle, Cluster } from '#e2e/harness/cluster.ts';

@@ -2,8 +2,8 @@
 // Guarantees: the ends of tasks have their own random source, derived from the seed. Each law allows for information that the writer could
 // not have yet, and for manual changes by the operator.
 import type { Operation, Scene } from './scene.ts';
-import type { WatchEvent } from '#runtime/ports.ts';
-import { seededRandom } from '#runtime/random.ts';
+import type { WatchEvent } from '#platform/ports.ts';
+import { seededRandom } from '#platform/random.ts';
 import type { JobRun, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';

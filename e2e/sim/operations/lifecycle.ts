@@ -1,7 +1,7 @@
 // Dependencies, disconnect limits, liveness restarts, pre-stop hooks and reinstalled machines: the operations and the laws for them.
 // Guarantees: each law allows for information that the writer could not have yet, and for manual changes by the operator.
 import type { Operation, Scene } from './scene.ts';
-import type { WatchEvent } from '#runtime/ports.ts';
+import type { WatchEvent } from '#platform/ports.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
 import { ownUnits } from '#e2e/sim/machines.ts';

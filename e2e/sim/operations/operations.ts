@@ -1,7 +1,7 @@
 // The operations of the simulation: edits by the operator, and faults.
 // Guarantees: an operation depends only on the seed. An operation that is not possible now returns undefined and changes nothing.
 // Faults end after a while, or with `endFaults`.
-import type { Random } from '#runtime/ports.ts';
+import type { Random } from '#platform/ports.ts';
 import type { Kind } from '#model/kinds.ts';
 import { type MemoryClient, noFaults, type Partition } from '#store/testing/memory-store.ts';
 import { jobOperations, pauseSchedules } from './jobs.ts';

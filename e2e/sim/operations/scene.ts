@@ -1,5 +1,5 @@
 // The parts of the simulation that operations use, and their random choices.
-import type { Random } from '#runtime/ports.ts';
+import type { Random } from '#platform/ports.ts';
 import type { History } from '#e2e/sim/history.ts';
 import type { Machines } from '#e2e/sim/machines.ts';
 import type { Operator } from '#e2e/sim/operator.ts';

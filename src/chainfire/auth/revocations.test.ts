@@ -10,7 +10,7 @@ import type { Draft, Message } from '#chainfire/wire/codec.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { type StoreClient, storeUser } from '#plan/storage/access-roles.ts';
+import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 
 const certificates = new StoreCertificates('prod');
 let server: RunningServer;

@@ -2,7 +2,7 @@
 // Guarantees: a revoked certificate is refused right after the handshake, and its open connections end within two seconds. Records count
 // only while authentication is on: otherwise every client could write them, not only controllers and operators.
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { contain } from '#runtime/exceptions.ts';
+import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { isRefused } from '#plan/security/revocation.ts';

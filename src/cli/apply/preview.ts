@@ -1,8 +1,8 @@
 // Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
 // Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
 import type { Change } from './change.ts';
-import { cronSchedules } from '#runtime/time/cron.ts';
-import type { KeyValue } from '#runtime/ports.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { clusterPrefix } from '#model/keys.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';

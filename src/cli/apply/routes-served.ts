@@ -1,7 +1,7 @@
 // Checks whether the routes of a service are served, for --wait.
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
 // if no node has the role ingress, because waiting does not change that.
-import type { KeyValue } from '#runtime/ports.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { IngressTable, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';

@@ -1,5 +1,5 @@
 // Checks schedules with the controller's own rules: a JSON schema can't check calendar expressions.
-import { scheduleProblem } from '#runtime/time/cron.ts';
+import { scheduleProblem } from '#platform/time/cron.ts';
 import { scheduleOf } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import type { AnyRecord } from '#model/kinds.ts';

@@ -1,6 +1,6 @@
 // Waits for services and shows progress: in place on a terminal, else one line for each change.
 // Guarantees: returns 0 if all are done, 1 if one failed, 3 on a timeout. Reports an unreachable store and waits for it.
-import type { Clock, Log } from '#runtime/ports.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import { replicasOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
 import { exitCodes } from '#model/errors.ts';

@@ -7,7 +7,7 @@ import { prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import type { KeyValue } from '#runtime/ports.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitChange } from '#cli/commands/audit/chain.ts';
 import { addWarnings } from './warnings.ts';

@@ -3,14 +3,14 @@
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { exchange } from '#runtime/net/http-request.ts';
-import { RegistryClient } from '#runtime/registry/client.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import { RegistryClient } from '#registry/client.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { type Conversion, convertCompose } from '#plan/compose/convert.ts';
-import { describeFinding } from '#plan/compose/file/findings.ts';
-import type { Files, FoundFile } from '#plan/compose/file/load.ts';
-import { exposedPortsIn } from '#plan/shared/registry-protocol.ts';
+import { type Conversion, convertCompose } from '#compose/convert.ts';
+import { describeFinding } from '#compose/file/findings.ts';
+import type { Files, FoundFile } from '#compose/file/load.ts';
+import { exposedPortsIn } from '#registry/protocol.ts';
 import type { Terminal } from '#cli/context.ts';
 import { documentOf, renderData } from '#cli/output/records.ts';
 

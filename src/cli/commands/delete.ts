@@ -6,7 +6,7 @@ import { clusterPrefix, idFields } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
 import { leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
-import { dataOn } from '#plan/cluster/placement/volumes.ts';
+import { dataOn } from '#plan/volumes/placement.ts';
 import { commitChange } from '#cli/commands/audit/chain.ts';
 import { dataOf } from '#cli/apply/warnings.ts';
 import type { Context } from '#cli/context.ts';

@@ -1,7 +1,7 @@
 // A Context with a simulated store, for tests of ctl's modules.
 import assert from 'node:assert/strict';
-import { SimulatedClock } from '#runtime/time/clock.ts';
-import { seededRandom } from '#runtime/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import { seededRandom } from '#platform/random.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

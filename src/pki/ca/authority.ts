@@ -7,7 +7,7 @@ import type { KeyObject } from 'node:crypto';
 import { X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { makeDirectory } from '#runtime/system/files.ts';
+import { makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
 import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { keyUsageBits } from '#pki/x509/extensions.ts';

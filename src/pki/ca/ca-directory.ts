@@ -4,7 +4,7 @@
 // Callers must: call `apply` with every new version of the record `mtls/ca`, but not with an unreadable one, and call `close` at the end.
 import type { Authority } from './issue.ts';
 import { join } from 'node:path';
-import type { Clock, Log, Timer } from '#runtime/ports.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';

@@ -5,7 +5,7 @@
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
 import { PhotonError } from '#model/errors.ts';
 import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/security/certificate-lifetime.ts';
-import { type StoreClient, storeUser } from '#plan/storage/access-roles.ts';
+import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
 import * as der from '#pki/x509/der.ts';
 import * as ext from '#pki/x509/extensions.ts';

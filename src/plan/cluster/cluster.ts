@@ -20,7 +20,7 @@ import type { PlanCache } from './plan-cache.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
 import { planBroken, planRemoved, planUnmanaged } from './services/unmanaged.ts';
-import { forgetVolumes } from './placement/volumes.ts';
+import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
 export interface ClusterPlan extends Plan<ClusterAction> {

@@ -9,7 +9,7 @@ import type { Explained } from '#model/reasons.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/actions.ts';
 import { ClusterUsage } from './placement/cluster-usage.ts';
 import type { Fleet } from './placement/node-usage.ts';
-import { SharedVolumes } from './placement/shared-volumes.ts';
+import { SharedVolumes } from '#plan/volumes/shared.ts';
 import { indexInvalid, type InvalidIndex } from './state/invalid-records.ts';
 import { type NodeView, type NodeViews, viewNodes } from './nodes/node-health.ts';
 import type { Blocked } from '#plan/shared/plan.ts';

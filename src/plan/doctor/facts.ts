@@ -8,8 +8,8 @@ import type {
   Node,
   RevokedCertificate,
 } from '#model/generated.ts';
-import type { StoreFacts as EtcdFacts } from '#plan/storage/etcd-caveats.ts';
-import type { StorePerson } from '#plan/storage/user-changes.ts';
+import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
+import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Known } from './finding.ts';
 
 export interface DoctorFacts {

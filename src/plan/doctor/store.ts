@@ -1,7 +1,7 @@
 // Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { nameOfStore, storeLimits, unavoidable } from '#plan/storage/etcd-caveats.ts';
+import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 

@@ -6,7 +6,7 @@ import { areNamesUnproven, isFilterPending, isSidecarPending } from './packet-fi
 import { containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
 import type { Assignment } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { policyRefusal, rootCapabilities } from '#plan/shared/node-policy.ts';
+import { policyRefusal, rootCapabilities } from '#plan/access/node-policy.ts';
 import type { Driver, PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';

@@ -1,7 +1,7 @@
 // Finds the capabilities that a container lacks, from its output after the kernel refused a call.
 // Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
 import type { NodePolicy, Run } from '#model/generated.ts';
-import { rootCapabilities } from '#plan/shared/node-policy.ts';
+import { rootCapabilities } from '#plan/access/node-policy.ts';
 import { isRootUser } from '#plan/shared/unit.ts';
 
 interface Refusal {

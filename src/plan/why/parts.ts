@@ -12,7 +12,7 @@ import { formerRevision } from '#plan/cluster/services/rollback-target.ts';
 import { hasEnded } from '#plan/cluster/jobs/run.ts';
 import type { EventKind } from '#plan/shared/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { tiesOf } from '#plan/cluster/placement/volumes.ts';
+import { tiesOf } from '#plan/volumes/placement.ts';
 import type { About } from '#model/reasons/advice.ts';
 import type { ExplainedReason } from './explained-reason.ts';
 import { editCommand, forgetCommand, releaseCommand } from '#model/reasons/commands.ts';

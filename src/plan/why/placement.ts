@@ -5,7 +5,7 @@ import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { isAway } from '#plan/cluster/nodes/node-health.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
-import { dataHomeOf } from '#plan/cluster/placement/volumes.ts';
+import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { editCommand, forgetCommand } from '#model/reasons/commands.ts';
 import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
 import { type NodeSearch, refusalsOf, remedyOf } from './remedy.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#runtime/time/clock.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
 import type { AuditRecord } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
-import type { Store } from '#runtime/ports.ts';
+import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
-import { clientsOf, type StoreClient } from '#plan/storage/access-roles.ts';
+import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
 import { openStoreAccess, type StoreAccess } from './access.ts';
 import { openEtcd } from './client.ts';
 

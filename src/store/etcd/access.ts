@@ -1,4 +1,4 @@
-// Manages users, roles and permissions in etcd, so that each client has exactly the permissions of src/plan/storage/access-roles.ts.
+// Manages users, roles and permissions in etcd, so that each client has exactly the permissions of src/plan/access/access-roles.ts.
 // Guarantees: existing entries stay as they are, so every step can be repeated after an interruption, also by several callers at once.
 // Callers must: have etcd's role `root` if authentication is on, and call `close`.
 import {
@@ -13,8 +13,8 @@ import {
   GRPCInvalidArgumentError,
 } from 'etcd3';
 import { asPhotonError } from '#model/errors.ts';
-import type { StoreFacts } from '#plan/storage/etcd-caveats.ts';
-import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/storage/access-roles.ts';
+import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
+import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import {
   nodesWithRoles,
   peopleIn,
@@ -26,7 +26,7 @@ import {
   stepsToGrant,
   stepsToRestore,
   stepsToRevoke,
-} from '#plan/storage/user-changes.ts';
+} from '#plan/access/user-changes.ts';
 import { EtcdConnection } from './connection.ts';
 import { rangeRequest } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';

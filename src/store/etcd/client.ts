@@ -1,7 +1,7 @@
 // The Store port over a real etcd (3.4 or newer).
 // Guarantees: besides those of the port, a list is one consistent revision for any number of keys, and no call exceeds its deadline.
 // Callers must: call `close`, which also cancels open watches.
-import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#runtime/ports.ts';
+import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { type CallOptions, EtcdConnection } from './connection.ts';
 import type { StoreOptions } from '#store/options.ts';

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { isTransient, storeError } from './errors.ts';
 import { validityAdvice, readSecrets, type Secrets } from './credentials.ts';

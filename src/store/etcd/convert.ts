@@ -1,7 +1,7 @@
 // Converts between etcd's messages and the types of the Store port.
 // Guarantees: revisions are exact numbers; lease ids stay decimal text.
 import { CompareResult, CompareTarget, type ICompare, type IKeyValue, type IRequestOp } from 'etcd3';
-import type { Guard, KeyValue, Operation } from '#runtime/ports.ts';
+import type { Guard, KeyValue, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { rangeOf } from '#store/limits.ts';
 

@@ -2,7 +2,7 @@
 // Guarantees: sends nothing beyond the handshake, and waits no longer than `waitMs`.
 import type { X509Certificate } from 'node:crypto';
 import { connect } from 'node:tls';
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import type { StoreIdentity } from '#store/options.ts';
 
 export type Handshake =

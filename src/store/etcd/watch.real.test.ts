@@ -4,7 +4,7 @@ import { after, before, describe, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { startFaultyProxy } from '#e2e/harness/faulty-proxy.ts';
-import type { Store, WatchHandlers } from '#runtime/ports.ts';
+import type { Store, WatchHandlers } from '#platform/ports.ts';
 import { openEtcd } from './client.ts';
 
 let etcd: RunningEtcd;

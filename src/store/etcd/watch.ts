@@ -3,7 +3,7 @@
 // connection, and a store that was rolled back below `fromRevision` end the watch. etcd3's own watcher resumes from the header's revision,
 // which can be far ahead of the events (mvcc/watcher_group.go), so it is not used.
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
-import type { WatchEvent, WatchHandlers } from '#runtime/ports.ts';
+import type { WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { EtcdConnection } from './connection.ts';
 import { keyValue, rangeRequest, revisionNumber } from './convert.ts';

@@ -1,7 +1,7 @@
 // The conformance tests of every Store. Each implementation runs them with its own subject.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import type { Store, WatchEvent } from '#runtime/ports.ts';
+import type { Store, WatchEvent } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 
 export interface Subject {

@@ -1,5 +1,5 @@
 // Helpers that the store's tests share.
-import type { Log, Store } from '#runtime/ports.ts';
+import type { Log, Store } from '#platform/ports.ts';
 
 /** Records log lines. */
 export class TestLog implements Log {

@@ -1,7 +1,7 @@
 // The server of the simulated store: keys with their history, leases on a clock, compaction. All calls are synchronous.
 // Guarantees: revisions, versions and events count as in etcd, with one revision per transaction that changes anything. The same calls at
 // the same times give the same results.
-import type { Clock, Guard, KeyValue, Operation, Timer, TransactionResult, WatchEvent } from '#runtime/ports.ts';
+import type { Clock, Guard, KeyValue, Operation, Timer, TransactionResult, WatchEvent } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { KeyMap } from '#store/key-map.ts';
 import { checkTransaction } from '#store/limits.ts';

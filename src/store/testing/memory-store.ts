@@ -1,7 +1,7 @@
 // A store in memory for the simulation: one server, and many clients with their own faults.
 // Guarantees: passes the same conformance suite as etcd; depends only on the clock and the calls. Without a delay, calls return in the same
 // turn of the event loop, so that the clock need not advance.
-import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#runtime/ports.ts';
+import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { type MemoryImage, MemoryServer } from './memory-server.ts';
 

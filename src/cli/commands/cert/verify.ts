@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
-import { askForRoots } from '#pki/api/find-root.ts';
+import { askForRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { trustedRoots } from '#plan/security/ca-record.ts';
 import { isRefused } from '#plan/security/revocation.ts';

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { checkShell, type Sample, startSample } from '#cli/testing/completion.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { idsOf } from './ids.ts';
 
 let sample: Sample;

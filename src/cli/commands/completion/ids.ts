@@ -4,8 +4,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { makeDirectory } from '#runtime/system/files.ts';
-import { systemClock } from '#runtime/time/clock.ts';
+import { makeDirectory } from '#platform/system/files.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { parseKey, prefixOf } from '#model/keys.ts';

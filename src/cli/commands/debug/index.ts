@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
-import { debugPath, type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#pki/api/debug-protocol.ts';
+import { debugPath, type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
 import { Agents } from '#cli/agents.ts';
 import type { Run } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

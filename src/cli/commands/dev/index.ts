@@ -5,9 +5,9 @@
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { readTable } from '#runtime/config.ts';
-import { diskFiles, makeDirectory } from '#runtime/system/files.ts';
-import { findProgram } from '#runtime/system/exec.ts';
+import { readTable } from '#platform/config.ts';
+import { diskFiles, makeDirectory } from '#platform/system/files.ts';
+import { findProgram } from '#platform/system/exec.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';

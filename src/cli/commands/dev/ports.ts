@@ -4,8 +4,8 @@
 import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import path from 'node:path';
-import { diskFiles } from '#runtime/system/files.ts';
-import { listeningPorts } from '#runtime/system/procfs.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { listeningPorts } from '#platform/system/procfs.ts';
 import { portRangeOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 

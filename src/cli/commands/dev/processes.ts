@@ -6,10 +6,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { lockDirectory } from '#runtime/system/directory-lock.ts';
-import { diskFiles } from '#runtime/system/files.ts';
-import { type KernelProcess, listensAt, processesNaming, processesWith } from '#runtime/system/procfs.ts';
-import { findBeside } from '#runtime/system/exec.ts';
+import { lockDirectory } from '#platform/system/directory-lock.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { type KernelProcess, listensAt, processesNaming, processesWith } from '#platform/system/procfs.ts';
+import { findBeside } from '#platform/system/exec.ts';
 import { PhotonError } from '#model/errors.ts';
 
 const readyWithinMs = 30_000;

@@ -1,7 +1,7 @@
 // Reads the configuration and the data_dir of this machine's agent, for doctor.
 import { readFile, stat } from 'node:fs/promises';
-import type { ClusterSection } from '#runtime/config.ts';
-import { readTable } from '#runtime/config.ts';
+import type { ClusterSection } from '#platform/config.ts';
+import { readTable } from '#platform/config.ts';
 import { PhotonError } from '#model/errors.ts';
 import { pathsOf } from '#model/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readTable } from '#runtime/config.ts';
+import { readTable } from '#platform/config.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';

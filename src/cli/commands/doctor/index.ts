@@ -1,7 +1,7 @@
 // doctor: diagnoses certificates, store access and this machine, and suggests fixes.
 // Guarantees: writes nothing, neither on this machine nor in the store.
 import { existsSync } from 'node:fs';
-import type { ClusterSection } from '#runtime/config.ts';
+import type { ClusterSection } from '#platform/config.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';

@@ -8,7 +8,7 @@ import { PhotonError } from '#model/errors.ts';
 import { migrateFile } from '#model/node-files.ts';
 import type { MachineFacts } from '#plan/doctor/facts.ts';
 import { missingLimits } from '#plan/shared/engine-limits.ts';
-import { listTable } from '#runtime/system/packet-filter.ts';
+import { listTable } from '#platform/system/packet-filter.ts';
 import { known } from './collect.ts';
 
 /** `f_type` of file systems in memory: tmpfs and ramfs. */

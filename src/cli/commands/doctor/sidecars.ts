@@ -1,6 +1,6 @@
 // Queries the sidecars of this machine over their admin sockets.
 import { readdir } from 'node:fs/promises';
-import { exchange } from '#runtime/net/http-request.ts';
+import { exchange } from '#platform/net/http-request.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { pathsOf } from '#model/node-files.ts';
 

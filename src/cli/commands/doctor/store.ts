@@ -1,5 +1,5 @@
 // Reads the records that doctor needs. Reads each kind separately, because nodes and operators have different permissions.
-import { listensAt } from '#runtime/system/procfs.ts';
+import { listensAt } from '#platform/system/procfs.ts';
 import { isLoopback } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';

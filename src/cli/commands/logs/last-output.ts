@@ -1,7 +1,7 @@
 // Prints the last output of instances that failed, after the explanation of a failure.
 // Guarantees: takes a few seconds at most, and never fails a command: the output is only an addition.
 import type { ServiceInstance } from '#model/generated.ts';
-import { logsPath } from '#pki/api/agent-protocol.ts';
+import { logsPath } from '#api/agent-protocol.ts';
 import type { Context } from '#cli/context.ts';
 import { listKind } from '#cli/output/records.ts';
 import { Agents, type LogOrigin } from '#cli/agents.ts';

@@ -3,7 +3,7 @@
 // until its last line is printed, so that memory is limited.
 import { styleText } from 'node:util';
 import { parseTimestamp } from '#model/time.ts';
-import { type LogItem, ownPrograms } from '#pki/api/agent-protocol.ts';
+import { type LogItem, ownPrograms } from '#api/agent-protocol.ts';
 import { type LogSource, nextSource } from '#plan/logs/order.ts';
 import type { Context } from '#cli/context.ts';
 import { renderData, visibleInQuotes } from '#cli/output/records.ts';

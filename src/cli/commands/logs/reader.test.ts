@@ -4,7 +4,7 @@ import { encodeRecord } from '#model/entry.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import type { LogItem } from '#pki/api/agent-protocol.ts';
+import type { LogItem } from '#api/agent-protocol.ts';
 import { openMirror } from '#store/mirror.ts';
 import type { Agents } from '#cli/agents.ts';
 import { silentLog } from '#cli/apply/wait.ts';

@@ -1,12 +1,12 @@
 // Reads the output of all selected instances at the same time.
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
-import { systemClock } from '#runtime/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, type ErrorCode, exitCodes } from '#model/errors.ts';
 import type { JobRun } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { type LogQuery, logsPath } from '#pki/api/agent-protocol.ts';
+import { type LogQuery, logsPath } from '#api/agent-protocol.ts';
 import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Context } from '#cli/context.ts';

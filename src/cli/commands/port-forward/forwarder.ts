@@ -2,13 +2,13 @@
 // Guarantees: if an instance does not accept a connection, others are tried before it fails. Connections that failed are reported.
 // The caller must: call `close`.
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { carry } from '#runtime/net/carry.ts';
-import { startListening } from '#runtime/net/listen.ts';
+import { carry } from '#platform/net/carry.ts';
+import { startListening } from '#platform/net/listen.ts';
 import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
-import { tunnelPath } from '#pki/api/tunnel-protocol.ts';
+import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { chooseInstance, isReady } from '#plan/tunnel/choice.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Agents } from '#cli/agents.ts';

@@ -1,6 +1,6 @@
 // Parses pairs of ports as operators write them.
 import { PhotonError } from '#model/errors.ts';
-import { highestPort } from '#pki/api/tunnel-protocol.ts';
+import { highestPort } from '#api/tunnel-protocol.ts';
 
 export interface PortPair {
   /** 0: any free port. */

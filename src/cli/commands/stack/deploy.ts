@@ -4,7 +4,7 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { Conversion } from '#plan/compose/convert.ts';
+import type { Conversion } from '#compose/convert.ts';
 import { currentRun, type Leftovers, leftoversOf, portsOfImage } from '#plan/stacks/deploy.ts';
 import type { Change } from '#cli/apply/change.ts';
 import type { Manifest } from '#cli/apply/manifest.ts';

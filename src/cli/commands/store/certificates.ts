@@ -9,7 +9,7 @@ import { readCertificates } from '#pki/x509/certificate.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { isIssuing, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
-import type { StoreClient } from '#plan/storage/access-roles.ts';
+import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreIdentity } from '#store/options.ts';
 
 export interface CaSource {

@@ -4,8 +4,8 @@
 import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { parse, stringify } from 'smol-toml';
-import type { ClusterSection } from '#runtime/config.ts';
-import { diskFiles } from '#runtime/system/files.ts';
+import type { ClusterSection } from '#platform/config.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import type { Issued } from './certificates.ts';
 
 /** The fields of `[cluster]` to set; undefined removes a field. */

@@ -5,10 +5,10 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { fileError } from '#runtime/system/files.ts';
+import { fileError } from '#platform/system/files.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { SavedUsers } from '#plan/storage/user-changes.ts';
+import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { compareSums, type Item, type Sum, Summing } from '#store/copy.ts';
 
 /** Metadata of an export. */

@@ -1,11 +1,11 @@
 // store export, import, copy: writes all keys of a store to a file or a directory, back, or into another store.
 // Guarantees: writes into a store that has keys only with --force. Verifies the result if the store was empty. Raises the epoch of each
 // cluster, so that its programs accept the store.
-import type { Clock } from '#runtime/ports.ts';
+import type { Clock } from '#platform/ports.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { clusterIn } from '#model/keys.ts';
-import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/storage/migration.ts';
-import type { SavedUsers } from '#plan/storage/user-changes.ts';
+import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
+import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/copy.ts';
 import type { StoreContext } from '#cli/context.ts';

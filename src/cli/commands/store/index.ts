@@ -1,7 +1,7 @@
 // Command line definitions of `store`.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PhotonError } from '#model/errors.ts';
-import { type PersonRole, personRoles } from '#plan/storage/access-roles.ts';
+import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { parseDuration } from '#cli/output/duration.ts';
 import type { CaSource } from './certificates.ts';

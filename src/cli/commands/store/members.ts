@@ -1,9 +1,9 @@
 // Checks the members of etcd for `store secure`, and provides the files and flags that each member needs.
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { diskFiles } from '#runtime/system/files.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
-import { storeFiles } from '#plan/storage/store-tls.ts';
+import { storeFiles } from '#plan/store/store-tls.ts';
 import { type Handshake, testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreCa } from './certificates.ts';
 

@@ -1,9 +1,9 @@
 // Creates an embedded store on this machine for `init`, and runs it while `init` writes the cluster and its access rights.
 // Guarantees: the store only answers clients with a certificate of the cluster. A directory with other data is not changed.
 import { join } from 'node:path';
-import { diskFiles } from '#runtime/system/files.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
-import { storeFiles, storeFilesDir } from '#plan/storage/store-tls.ts';
+import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from '#cli/commands/dev/processes.ts';
 import type { Context } from '#cli/context.ts';
 import { type CaSource, StoreCa } from './certificates.ts';

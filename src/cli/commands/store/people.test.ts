@@ -8,7 +8,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
-import { personRoles } from '#plan/storage/access-roles.ts';
+import { personRoles } from '#plan/access/access-roles.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { checkRights } from './verify-access.ts';
 

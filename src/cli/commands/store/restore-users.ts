@@ -2,7 +2,7 @@
 // Guarantees: turns authentication on only if every member refuses clients without a certificate; otherwise all clients would be locked
 // out.
 import { asPhotonError } from '#model/errors.ts';
-import type { SavedUsers } from '#plan/storage/user-changes.ts';
+import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreOptions } from '#store/options.ts';

@@ -3,12 +3,12 @@
 // is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
 import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { storeFilesDir } from '#plan/storage/store-tls.ts';
-import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/storage/etcd-caveats.ts';
+import { storeFilesDir } from '#plan/store/store-tls.ts';
+import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
 import type { Node } from '#model/generated.ts';
 import { isOlderAgent } from '#plan/cluster/reports/older-agents.ts';
-import { clientsOf, type StoreClient } from '#plan/storage/access-roles.ts';
-import type { StoreUserStep } from '#plan/storage/user-changes.ts';
+import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
+import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { commitAudited } from '#cli/commands/audit/chain.ts';
 import type { Context } from '#cli/context.ts';

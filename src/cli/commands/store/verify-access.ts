@@ -1,11 +1,11 @@
 // Checks as each client whether etcd allows exactly the access that this client needs.
 // Guarantees: changes nothing.
-import type { Store } from '#runtime/ports.ts';
+import type { Store } from '#platform/ports.ts';
 import { testWrite } from '#cli/write-access.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { idFields, keyOf } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
-import { isAllowed, type StoreClient, storeRoles, storeUser } from '#plan/storage/access-roles.ts';
+import { isAllowed, type StoreClient, storeRoles, storeUser } from '#plan/access/access-roles.ts';
 
 const atOnce = 16;
 const attempts = 5;

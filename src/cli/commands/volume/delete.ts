@@ -5,7 +5,7 @@ import { encodeRecord } from '#model/entry.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { Volume } from '#model/generated.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
-import type { VolumeRow } from '#plan/usage/volume-rows.ts';
+import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Agents } from '#cli/agents.ts';
 import { changeOf, commitAudited } from '#cli/commands/audit/chain.ts';
 import type { Context } from '#cli/context.ts';

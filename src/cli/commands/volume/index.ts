@@ -1,7 +1,7 @@
 // volume list|show|delete: where data is, how much, who uses it; and its deletion.
 import type { Command } from 'commander';
 import { exitCodes } from '#model/errors.ts';
-import type { VolumeRow } from '#plan/usage/volume-rows.ts';
+import type { VolumeRow } from '#plan/volumes/rows.ts';
 import { Agents } from '#cli/agents.ts';
 import type { Run } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';

@@ -2,8 +2,8 @@
 // Guarantees: a node that does not answer delays the others by a few seconds at most.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { type VolumeRow, volumeRows } from '#plan/usage/volume-rows.ts';
-import type { NodeVolume } from '#plan/usage/volumes.ts';
+import { type VolumeRow, volumeRows } from '#plan/volumes/rows.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
 import type { Agents } from '#cli/agents.ts';
 import { readSnapshot } from '#cli/cluster-snapshot.ts';
 import type { Context } from '#cli/context.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import type { AuditRecord, Service, Volume } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import type { NodeVolume } from '#plan/usage/volumes.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs, type TestContext, testContext } from '#cli/testing/context.ts';
 import { deleteVolume } from './delete.ts';
 import { list, show } from './index.ts';

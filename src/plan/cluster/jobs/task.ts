@@ -9,8 +9,8 @@ import { delaysStarts } from '#plan/cluster/nodes/node-health.ts';
 import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { type Placement, Placer } from '#plan/cluster/placement/placer.ts';
-import type { SharedHome } from '#plan/cluster/placement/shared-volumes.ts';
-import { sharedHomeOf, whyHomeless } from '#plan/cluster/placement/volumes.ts';
+import type { SharedHome } from '#plan/volumes/shared.ts';
+import { sharedHomeOf, whyHomeless } from '#plan/volumes/placement.ts';
 import {
   type InstanceSpec,
   managedAssignment,

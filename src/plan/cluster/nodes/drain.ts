@@ -6,7 +6,7 @@ import type { ServiceInstance } from '#model/generated.ts';
 import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { dataOn } from '#plan/cluster/placement/volumes.ts';
+import { dataOn } from '#plan/volumes/placement.ts';
 
 export interface LeftOver {
   service: string;

@@ -10,7 +10,7 @@ import { clockCondition } from './clock-skew.ts';
 import { absent, planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { leftOnNodes } from './drain.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
-import { dataOn } from '#plan/cluster/placement/volumes.ts';
+import { dataOn } from '#plan/volumes/placement.ts';
 import { isAway, lostAtMs, type NodeView } from './node-health.ts';
 import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/cluster/status.ts';
 

@@ -7,7 +7,7 @@ import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
 import type { Node, Service } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
-import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/shared/node-policy.ts';
+import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
 import type { Driver } from '#plan/shared/unit.ts';
 import { type Fleet, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts } from './ports.ts';

@@ -14,7 +14,7 @@ import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/cluster/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/cluster/status.ts';
-import { recordVolumes } from '#plan/cluster/placement/volumes.ts';
+import { recordVolumes } from '#plan/volumes/placement.ts';
 
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;

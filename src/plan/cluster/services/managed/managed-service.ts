@@ -9,7 +9,7 @@ import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { type PlacementRequest, requestOf } from '#plan/cluster/placement/request.ts';
 import { Placer } from '#plan/cluster/placement/placer.ts';
-import { tiesOf } from '#plan/cluster/placement/volumes.ts';
+import { tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/cluster/services/instances.ts';

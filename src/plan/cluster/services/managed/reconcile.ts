@@ -5,7 +5,7 @@ import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
-import { recordVolumes } from '#plan/cluster/placement/volumes.ts';
+import { recordVolumes } from '#plan/volumes/placement.ts';
 import type { ServiceReport } from '#plan/cluster/status.ts';
 import { actOnSlots } from './act.ts';
 import { writeAdoptions } from './adopt.ts';

@@ -8,8 +8,8 @@ import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
-import { dataHomeOf, whyHomeless, withVolume } from '#plan/cluster/placement/volumes.ts';
-import type { SharedHome } from '#plan/cluster/placement/shared-volumes.ts';
+import { dataHomeOf, whyHomeless, withVolume } from '#plan/volumes/placement.ts';
+import type { SharedHome } from '#plan/volumes/shared.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
 import type { Budget } from './budget.ts';

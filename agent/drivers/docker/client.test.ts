@@ -1,0 +1,78 @@
+// What operators read about the API that the agent uses, compared with what tests admit.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer, type IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { dockerClient, familyOf, usedApi } from './client.ts';
+
+const page = readFileSync(join(import.meta.dirname, '../../../docs/settings.md'), 'utf8');
+
+/** A request of each family, and its methods that change something. */
+const requests = {
+  AUTH: '/auth',
+  BUILD: '/build',
+  CONTAINERS: '/containers/a1',
+  EVENTS: '/events',
+  EXEC: '/exec/a1/start',
+  IMAGES: '/images/registry.example/web:1/json',
+  INFO: '/info',
+  NETWORKS: '/networks/a1',
+  PING: '/_ping',
+  PLUGINS: '/plugins',
+  SECRETS: '/secrets',
+  SWARM: '/swarm',
+  SYSTEM: '/system/df',
+  VERSION: '/version',
+  VOLUMES: '/volumes/a1',
+};
+
+test('docs/settings.md lists the families of the Docker API that the agent uses, with their methods', () => {
+  const rows = [...page.matchAll(/^\| ([A-Z]+) \| ([A-Z, ]+) \|/gm)].map(([, family = '', methods = '']) => [family, methods.split(', ')]);
+  assert.deepEqual(Object.fromEntries(rows), usedApi, 'correct the table in docs/settings.md, or usedApi');
+});
+
+test('the proxy in docs/settings.md allows these families and no others', () => {
+  for (const method of ['GET', 'POST', 'DELETE']) {
+    const [, pattern = ''] = new RegExp(`'-allow${method}=(.+)'`).exec(page) ?? [];
+    const allowed = Object.entries(requests).filter(([, path]) => new RegExp(`^${pattern}$`).test(`/v1.41${path}`));
+    const used = Object.keys(usedApi).filter((family) => usedApi[family]?.includes(method));
+    assert.deepEqual(
+      allowed.map(([family]) => family),
+      used,
+      `correct -allow${method} in docs/settings.md`,
+    );
+  }
+  const [, variables = ''] = /docker-socket-proxy\) needs `(.+?)`/.exec(page) ?? [];
+  const byDefault = ['EVENTS', 'PING', 'VERSION'];
+  const families = variables.split(' ').map((variable) => variable.replace('=1', ''));
+  assert.deepEqual([...families.filter((name) => name !== 'POST'), ...byDefault].sort(), Object.keys(usedApi).sort());
+});
+
+test('each request belongs to one family; a command in a container is EXEC', () => {
+  for (const [family, path] of Object.entries(requests)) {
+    assert.equal(familyOf({ path }), family);
+    assert.equal(familyOf({ path: `/v1.41${path}?all=true` }), family);
+  }
+  assert.equal(familyOf({ path: '/v1.41/containers/a1/exec' }), 'EXEC');
+});
+
+test('a request to attach has no body, so that HAProxy passes it on', async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'photoncloud-attach-'));
+  const engine = createServer().listen(join(dir, 'docker.sock'));
+  t.after(() => {
+    engine.close();
+    rmSync(dir, { recursive: true });
+  });
+  await once(engine, 'listening');
+  const asked = once(engine, 'upgrade') as Promise<[IncomingMessage, Socket, Buffer]>;
+  const client = dockerClient({ socketPath: join(dir, 'docker.sock') });
+  const attached = client.getContainer('a1').attach({ stream: true, stdin: true, hijack: true });
+  const [{ headers }, socket, body] = await asked;
+  socket.end('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
+  (await attached).end();
+  assert.deepEqual([headers['content-length'], headers['transfer-encoding'], body.length], ['0', undefined, 0]);
+});

@@ -1,0 +1,47 @@
+// The content of `run.files` on this machine, for containers to mount.
+// Guarantees: the files of a container stay as long as the container, over restarts of the agent and of the machine, and nothing changes
+// them. Other users of the machine can't read them.
+import { randomUUID } from 'node:crypto';
+import { basename, dirname, join } from 'node:path';
+import type { ContainerOptions } from '#model/defaults.ts';
+import type { UnitSpec } from '#plan/shared/unit.ts';
+import { diskFiles } from '#platform/system/files.ts';
+
+export class ConfigFiles {
+  readonly #directory: string;
+  /** Subdirectories whose container may not exist yet. */
+  readonly #fresh = new Set<string>();
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** Writes the files into a new subdirectory, and calls `create` with them. */
+  async provide<T>(files: NonNullable<ContainerOptions['files']>, create: (mounts: UnitSpec['secretFiles']) => Promise<T>): Promise<T> {
+    const name = randomUUID();
+    this.#fresh.add(name);
+    try {
+      const mounts: UnitSpec['secretFiles'] = [];
+      for (const [at, { content, mode, path }] of files.entries()) {
+        const source = join(this.#directory, name, String(at));
+        await diskFiles.write(source, content, Number.parseInt(mode, 8));
+        mounts.push({ source, target: path });
+      }
+      return await create(mounts);
+    } finally {
+      this.#fresh.delete(name);
+    }
+  }
+
+  /** Subdirectories whose containers exist, or are gone; none if the disk fails. Call it before you list the containers. */
+  async written(): Promise<string[]> {
+    const names = await diskFiles.list(this.#directory).catch(() => []);
+    return names.filter((name) => !this.#fresh.has(name));
+  }
+
+  /** Removes those of the `written` subdirectories that no container has. `mounted`: the sources of all mounts. */
+  async prune(written: readonly string[], mounted: readonly string[]): Promise<void> {
+    const used = new Set(mounted.map((source) => basename(dirname(source))));
+    for (const name of written) if (!used.has(name)) await diskFiles.remove(join(this.#directory, name));
+  }
+}

@@ -1,0 +1,215 @@
+// Converts a UnitSpec to the body of Docker's create call, and creates names. Pure.
+// Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names. With the `json-file` log
+// driver, its logs have a size limit, so that they do not fill the disk.
+import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
+import { longestHostName, shortened } from '#model/unit-names.ts';
+import type { ContainerOptions } from '#model/defaults.ts';
+import type { PublishedPort, UnitCheck } from '#plan/shared/unit.ts';
+import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
+
+export const labelNames = {
+  cluster: 'photoncloud.cluster',
+  node: 'photoncloud.node',
+  service: 'photoncloud.service',
+  instance: 'photoncloud.instance',
+  revision: 'photoncloud.revision',
+} as const satisfies Record<keyof UnitLabels, string>;
+
+/** In place of `node` for a container beside an app, so that no agent takes it for an app. */
+export const debugLabel = 'photoncloud.debug';
+
+export const resolvConfTarget = '/etc/resolv.conf';
+/** It means the signal that the image declares, or else this one. */
+export const defaultStopSignal = 'SIGTERM';
+const nanoCpusPerMillicore = 1_000_000;
+/** The engine rejects less than a hundredth of a CPU. */
+const leastMillicores = 10;
+const tmpfsBytes = 67_108_864;
+/** The same limit as for the process driver. Other log drivers reject these options or have their own limits. */
+const boundedLogs = { LogConfig: { Type: 'json-file', Config: { 'max-size': '16m', 'max-file': '2' } } };
+
+/** The name has cluster, node and service, so that two agents on one engine never share a network. Ids have no `_`, so names are unique. */
+export function networkName(cluster: string, node: string, service: string): string {
+  return shortened(`pc_${cluster}_${node}_${service}`, 120);
+}
+
+export function labelsOf(labels: Record<string, string> | undefined): UnitLabels {
+  const of = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
+  return { cluster: of('cluster'), node: of('node'), service: of('service'), instance: of('instance'), revision: of('revision') };
+}
+
+function mount(source: string, target: string, readOnly: boolean): MountSettings {
+  return { Type: 'bind', Source: source, Target: target, ReadOnly: readOnly };
+}
+
+/** The labels mark a volume that the engine creates for this container. An existing one keeps its own. */
+function volumeMount({ readOnly, source, target }: UnitSpec['volumes'][number], { cluster, node }: UnitLabels): MountSettings {
+  const bind = mount(source, target, readOnly);
+  if (source.startsWith('/')) return bind;
+  const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
+  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: false, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+}
+
+/** The engine rejects more CPUs than it has. */
+function nanoCpus(millicores: number, cpus: number): number {
+  return Math.max(leastMillicores, Math.min(millicores, cpus * 1_000)) * nanoCpusPerMillicore;
+}
+
+/** Docker treats empty values as absent ones. */
+function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
+  const { shm_bytes = 0, sysctls = {}, ulimits = [] } = limits;
+  return {
+    Devices: devices.map(({ source, target }) => ({ PathOnHost: source, PathInContainer: target, CgroupPermissions: 'rwm' })),
+    DeviceRequests: gpus.length === 0 ? [] : [{ DeviceIDs: gpus, Capabilities: [['gpu']] }],
+    ExtraHosts: Object.entries(extra_hosts).map(([name, address]) => `${name}:${address}`),
+    GroupAdd: group_add,
+    ...(init && { Init: true }),
+    ShmSize: shm_bytes,
+    Sysctls: sysctls,
+    Ulimits: ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
+  };
+}
+
+/** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
+function tmpfsOf({ container = {}, sandbox, secretFiles, volumes }: UnitSpec): Record<string, string> {
+  const own = (container.tmpfs ?? []).map(({ path, size_bytes: size }) => [path, size === undefined ? '' : `size=${size}`]);
+  const hasTmp = [...volumes, ...secretFiles].some(({ target }) => target === '/tmp');
+  const standard = sandbox.readOnlyRoot && !hasTmp ? { '/tmp': `rw,nosuid,nodev,size=${tmpfsBytes},mode=1777` } : {};
+  return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
+}
+
+const nanosPerMs = 1_000_000;
+/** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
+const leastStartIntervalMs = 1000;
+
+/**
+ * The health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check more often
+ * until the first pass. Others make the first check after a whole interval, for which Docker's default is half a minute.
+ */
+export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefined, hasStartInterval: boolean): HealthConfig | undefined {
+  const { command, retries } = check;
+  const [interval, timeout, startPeriod] = [check.intervalMs, check.timeoutMs, check.startPeriodMs].map((ms) => ms * nanosPerMs);
+  const early = Math.min(check.intervalMs, Math.max(leastStartIntervalMs, check.intervalMs / 10)) * nanosPerMs;
+  const start = hasStartInterval ? { StartInterval: ofImage?.StartInterval || early } : {};
+  if (command)
+    return { Test: ['CMD', ...command], Interval: interval, Timeout: timeout, Retries: retries, StartPeriod: startPeriod, ...start };
+  // The engine takes all other fields from the image.
+  if (!ofImage?.Test?.length) return undefined;
+  return {
+    StartPeriod: ofImage.StartPeriod || startPeriod,
+    ...start,
+    ...(!hasStartInterval && { Interval: ofImage.Interval || interval }),
+  };
+}
+
+interface Circumstances {
+  /** Number of the engine's CPUs. */
+  cpus: number;
+  /** Log driver of the engine. */
+  logs: string | undefined;
+  /** Whether containers can read private files of this machine. */
+  readsFiles: boolean;
+  /** Whether the app starts as root. */
+  isRoot: boolean;
+  healthcheck?: HealthConfig | undefined;
+}
+
+export function containerBody(
+  spec: UnitSpec,
+  secretEnv: Record<string, string>,
+  { cpus, healthcheck, isRoot, logs, readsFiles }: Circumstances,
+): ContainerCreateOptions {
+  const { address, container = {}, dns, publish, network, sandbox } = spec;
+  const resolvConf = readsFiles ? spec.resolvConf : undefined;
+  const ports = [publish ?? [], spec.publishExtra ?? []].flat();
+  const exposed = <T>(valueOf: (port: PublishedPort) => T): Record<string, T> =>
+    Object.fromEntries(ports.map((port) => [`${port.containerPort}/tcp`, valueOf(port)]));
+  const endpoint = { Aliases: [spec.labels.instance], ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }) };
+  const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
+  return {
+    Image: spec.image ?? '',
+    Hostname: shortened(spec.labels.instance, longestHostName),
+    Labels: { ...container.labels, ...labels },
+    Env: Object.entries({ ...spec.env, ...secretEnv }).map(([key, value]) => `${key}=${value}`),
+    // Without a signal, the engine uses that of the image.
+    ...(spec.stopSignal === defaultStopSignal ? {} : { StopSignal: spec.stopSignal }),
+    ...(healthcheck && { Healthcheck: healthcheck }),
+    ...(spec.command ? { Entrypoint: spec.command } : {}),
+    // An empty list would remove the image's own arguments.
+    ...(spec.args?.length ? { Cmd: spec.args } : {}),
+    ...(spec.user ? { User: spec.user } : {}),
+    ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
+    ...(ports.length > 0 ? { ExposedPorts: exposed(() => ({})) } : {}),
+    HostConfig: {
+      // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
+      RestartPolicy: { Name: 'no' },
+      ...(logs === 'json-file' ? boundedLogs : {}),
+      CapDrop: ['ALL'],
+      CapAdd: [...new Set([...sandbox.capAdd, ...(isRoot ? (sandbox.rootCapabilities ?? []) : [])])],
+      SecurityOpt: sandbox.noNewPrivileges ? ['no-new-privileges'] : [],
+      PidsLimit: sandbox.pidsLimit,
+      ReadonlyRootfs: sandbox.readOnlyRoot,
+      Tmpfs: tmpfsOf(spec),
+      ...optionsOf(container),
+      Mounts: [
+        ...spec.volumes.map((volume) => volumeMount(volume, spec.labels)),
+        ...spec.secretFiles.map((file) => mount(file.source, file.target, true)),
+        ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
+      ],
+      ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),
+      // The same limit for memory and for memory plus swap: otherwise a container could use the same amount again as swap.
+      ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
+      ...(ports.length > 0 ? { PortBindings: exposed(({ addr, port }) => [{ HostIp: addr, HostPort: String(port) }]) } : {}),
+      ...(network ? { NetworkMode: network } : {}),
+      ...(dns && resolvConf === undefined ? { Dns: dns } : {}),
+    },
+    ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
+  };
+}
+
+/** A container for a person, in the network and among the processes of the container `target`. */
+export interface DebugSpec {
+  clusterId: string;
+  nodeId: string;
+  image: string;
+  target: string;
+  /** Default: that of the image. */
+  command?: string[];
+  /** The value of TERM; absent: no terminal. */
+  term?: string;
+}
+
+/** Few, so that the app does not notice it. */
+const debugLimits = { PidsLimit: 256, Memory: 268_435_456, MemorySwap: 268_435_456, NanoCpus: 500 * nanoCpusPerMillicore };
+/** The app's files are at /proc/1/root: SYS_PTRACE opens that, and DAC_OVERRIDE the files of other users there. */
+const debugCapabilities = ['DAC_OVERRIDE', 'SYS_PTRACE'];
+
+export function debugContainerBody({ clusterId, command, image, nodeId, target, term }: DebugSpec): ContainerCreateOptions {
+  const place = `container:${target}`;
+  return {
+    Image: image,
+    // Without the empty ones, it would have those of an image that was made from an app's container.
+    Labels: {
+      ...Object.fromEntries(Object.values(labelNames).map((name) => [name, ''])),
+      [labelNames.cluster]: clusterId,
+      [debugLabel]: nodeId,
+    },
+    User: '0:0',
+    Tty: term !== undefined,
+    OpenStdin: true,
+    StdinOnce: true,
+    ...(term !== undefined && { Env: [`TERM=${term}`] }),
+    ...(command && { Entrypoint: command, Cmd: [] }),
+    HostConfig: {
+      NetworkMode: place,
+      PidMode: place,
+      RestartPolicy: { Name: 'no' },
+      // What a person types and reads there must not be kept.
+      LogConfig: { Type: 'none', Config: {} },
+      CapDrop: ['ALL'],
+      CapAdd: debugCapabilities,
+      SecurityOpt: ['no-new-privileges'],
+      ...debugLimits,
+    },
+  };
+}

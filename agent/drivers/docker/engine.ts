@@ -1,0 +1,489 @@
+// The Docker engine of a node, behind the Engine port.
+// Guarantees: changes only containers and networks with this cluster's and node's labels. Never uses exec. Publishes ports only on the
+// requested address. Every call has a timeout.
+// The caller must: cancel its subscriptions, or the process does not exit.
+import type Docker from 'dockerode';
+import { PhotonError } from '#model/errors.ts';
+import { containerName } from '#model/unit-names.ts';
+import { canReadPrivateFiles, type EngineInfo, missingLimits } from '#plan/shared/engine-limits.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { silentLog } from '#platform/log.ts';
+import type { Clock, Engine, EngineVolume, Log, Output, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import { dockerClient } from './client.ts';
+import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
+import { DockerEvents } from './events.ts';
+import { DockerImages } from './images.ts';
+import { DockerNetworks, hostSubnets } from './networks.ts';
+import { fixedAddressOf, unitOf } from './observed-unit.ts';
+import { outputBytes, outputOf, withoutHeads } from '#agent/drivers/process/output.ts';
+import { ConfigFiles } from './config-files.ts';
+import { containerBody, defaultStopSignal, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
+import { checkPrivateFile, readEnvFile } from '#agent/drivers/process/env-file.ts';
+import { dockerConfigDirectory } from '#registry/logins.ts';
+import { StartQueue } from './start-queue.ts';
+import { DockerVolumes } from './volumes.ts';
+import type { Subnet } from '#plan/shared/subnet.ts';
+import { isRootUser } from '#plan/shared/unit.ts';
+
+export interface DockerOptions {
+  /** Default: DOCKER_HOST, or Docker's default socket. */
+  socketPath?: string;
+  clusterId: string;
+  nodeId: string;
+  /** Address of apps on this node, for messages. */
+  appAddr: string;
+  networkPool: string;
+  networkPrefix: number;
+  /** For the content of `run.files`. */
+  filesDirectory: string;
+  /** Timeout of queries; default 15 s. Changes such as create and start get eight times as long. */
+  timeoutMs?: number;
+  /** Directory of the Docker configuration with the registry logins; default: that of the current user. */
+  configDirectory?: string;
+  clock?: Clock;
+  log?: Log;
+}
+
+/** The first version with `StartInterval`, for engines that have it: those from this release on. */
+const startInterval = { apiVersion: 'v1.44', release: 25 };
+const questionTimeoutMs = 15_000;
+/** Under load an engine needs seconds for each create or start. */
+const workFactor = 8;
+const inspectAtOnce = 16;
+/** How long to wait for the removal of a container, or until its name is free. */
+const lingerMs = 8_000;
+const lingerStepMs = 200;
+/** The engine limits output by lines, not bytes. */
+const outputLines = 2_000;
+/** A killed container that still runs after this time has a problem in the kernel. */
+const killTimeoutMs = 20_000;
+
+export function createDockerEngine(options: DockerOptions): Engine {
+  return new DockerEngine(options);
+}
+
+/** Facts about the engine that affect a container's limits. */
+interface EngineMachine extends EngineInfo {
+  NCPU: number;
+  LoggingDriver?: string;
+  /** Host name of its machine. */
+  Name?: string;
+  ServerVersion?: string;
+}
+
+interface Observed {
+  state: string;
+  unit: Unit;
+}
+
+class DockerEngine implements Engine {
+  readonly driver = 'docker';
+  readonly #options: DockerOptions;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #ask: Docker;
+  readonly #work: Docker;
+  /** Creates containers whose health check has a `StartInterval`. */
+  readonly #checked: Docker;
+  readonly #stream: Docker;
+  readonly images: DockerImages;
+  readonly #networks: DockerNetworks;
+  readonly #volumes: DockerVolumes;
+  readonly #starts: StartQueue;
+  readonly #configFiles: ConfigFiles;
+  /** Containers that are known to have this node's labels. */
+  readonly #ours = new Set<string>();
+  /** Cached answers of inspect, kept only while the event stream reports changes. */
+  readonly #remembered = new Map<string, Observed>();
+  /** The last known state of each container. */
+  readonly #last = new Map<string, Unit>();
+  /** Containers that the engine starts, stops or removes at the moment. Until it is done, it does not answer an inspection of them. */
+  readonly #changing = new Set<string>();
+  /** Counts possible changes, so that an answer from before a change is not cached after it. */
+  #changes = 0;
+  #live = false;
+  #machine: EngineMachine | undefined;
+  #events: DockerEvents | undefined;
+  readonly #subscribers = new Set<(instance?: string) => void>();
+
+  constructor(options: DockerOptions) {
+    this.#options = options;
+    this.#clock = options.clock ?? systemClock;
+    this.#log = options.log ?? silentLog;
+    const { socketPath, timeoutMs = questionTimeoutMs } = options;
+    const work = { socketPath, timeout: timeoutMs * workFactor };
+    this.#ask = dockerClient({ socketPath, timeout: timeoutMs });
+    this.#work = dockerClient(work);
+    this.#checked = dockerClient({ ...work, version: startInterval.apiVersion });
+    this.#stream = dockerClient({ socketPath });
+    this.images = new DockerImages({
+      unary: this.#ask,
+      work: this.#work,
+      stream: this.#stream,
+      clock: this.#clock,
+      clusterId: options.clusterId,
+      configDirectory: options.configDirectory ?? dockerConfigDirectory(),
+    });
+    this.#networks = new DockerNetworks(this.#work, options);
+    this.#volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
+    this.#starts = new StartQueue(this.#clock);
+    this.#configFiles = new ConfigFiles(options.filesDirectory);
+  }
+
+  async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
+    try {
+      const info = (await this.#ask.info()) as EngineInfo & { ServerVersion?: string; LiveRestoreEnabled?: boolean };
+      const { LiveRestoreEnabled: liveRestore, ServerVersion: version = 'unknown' } = info;
+      return { version, liveRestore: liveRestore === true, missingLimits: missingLimits(info) };
+    } catch (error) {
+      throw engineError(error, 'read the version and features of Docker');
+    }
+  }
+
+  async list(): Promise<Unit[]> {
+    const written = await this.#configFiles.written();
+    const listed = await this.#listed();
+    if (written.length > 0) await this.#pruneFiles(written, listed);
+    const units: Unit[] = [];
+    const queue = [...listed];
+    let subnets: Promise<Subnet[]> | undefined;
+    const host = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
+    const worker = async (): Promise<void> => {
+      for (let next = queue.pop(); next; next = queue.pop()) {
+        const unit = await this.#observe(next.Id, next.State, host);
+        if (unit) units.push(unit);
+      }
+    };
+    await Promise.all(Array.from({ length: Math.min(inspectAtOnce, queue.length) }, worker));
+    const alive = new Set(listed.map((container) => container.Id));
+    for (const known of this.#remembered.keys()) if (!alive.has(known)) this.#remembered.delete(known);
+    for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
+    for (const known of this.#last.keys()) if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
+    return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+  }
+
+  async #listed(instance?: string): Promise<Docker.ContainerInfo[]> {
+    const { clusterId, nodeId } = this.#options;
+    const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`];
+    if (instance !== undefined) label.push(`${labelNames.instance}=${instance}`);
+    try {
+      return await this.#ask.listContainers({ all: true, filters: { label } });
+    } catch (error) {
+      throw engineError(error, 'list the containers');
+    }
+  }
+
+  async #pruneFiles(written: string[], listed: Docker.ContainerInfo[]): Promise<void> {
+    const mounted = listed.flatMap(({ Mounts: mounts }) => mounts.map(({ Source: source }) => source));
+    await this.#configFiles
+      .prune(written, mounted)
+      .catch((error: unknown) => this.#log.warn({ err: error }, 'could not remove the configuration files of previous containers'));
+  }
+
+  async #observe(id: string, state: string, host: () => Promise<Subnet[]>): Promise<Unit | undefined> {
+    const known = this.#remembered.get(id);
+    if (known?.state === state) return known.unit;
+    const last = this.#changing.has(id) ? this.#last.get(id) : undefined;
+    if (last) return last;
+    const before = this.#changes;
+    const found = await this.#inspect(id);
+    if (!found) return undefined;
+    const unit = unitOf(found, found.State.Running ? await host() : []);
+    this.#ours.add(id);
+    this.#last.set(id, unit);
+    if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit });
+    return unit;
+  }
+
+  async #inspect(id: string): Promise<Docker.ContainerInspectInfo | undefined> {
+    try {
+      return await this.#ask.getContainer(id).inspect();
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw engineError(error, `inspect container ${id.slice(0, 12)}`);
+    }
+  }
+
+  ensureImage(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }> {
+    return this.images.ensure(image, signal);
+  }
+
+  async create(spec: UnitSpec): Promise<string> {
+    const { clusterId, nodeId } = this.#options;
+    if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
+      throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
+    }
+    if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
+    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
+    for (const file of spec.secretFiles) await checkPrivateFile(file.source, 'secret_files');
+    const { files = [] } = spec.container ?? {};
+    if (files.length === 0) return this.#create(spec, secretEnv);
+    if (!canReadPrivateFiles(await this.#asked()))
+      throw new PhotonError('process_failed', "run.files: with SELinux or user namespaces, containers can't read the agent's files", {
+        next: 'Put these files into the image, or run the service on another node',
+      });
+    return this.#configFiles.provide(files, (mounts) =>
+      this.#create({ ...spec, secretFiles: [...spec.secretFiles, ...mounts] }, secretEnv),
+    );
+  }
+
+  async #create(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
+    const name = containerName(this.#options.clusterId, spec.labels.instance);
+    const machine = await this.#asked();
+    const { NCPU: cpus, LoggingDriver: logs } = machine;
+    const startsEarly = Number.parseInt(machine.ServerVersion ?? '') >= startInterval.release;
+    const { check, image = '', sandbox, user } = spec;
+    const hasRootRights = (sandbox.rootCapabilities ?? []).length > 0;
+    const dependsOnImage = (hasRootRights && user === undefined) || (check && !check.command);
+    const ofImage = dependsOnImage ? await this.images.configOf(image) : {};
+    const isRoot = hasRootRights && isRootUser(user ?? ofImage.User);
+    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, startsEarly);
+    const client = healthcheck && startsEarly ? this.#checked : this.#work;
+    const body = containerBody(spec, secretEnv, { cpus, healthcheck, isRoot, logs, readsFiles: canReadPrivateFiles(machine) });
+    const until = this.#clock.monotonic() + lingerMs;
+    for (;;) {
+      try {
+        // _query and _body keep the environment out of the URL, and so out of logs.
+        const made = await client.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
+        this.#ours.add(made.id);
+        const { address, labels } = spec;
+        this.#last.set(made.id, { id: made.id, labels, state: 'created', ...(address !== undefined && { address }) });
+        return made.id;
+      } catch (error) {
+        const { resolvConf, ...rest } = spec;
+        if (resolvConf !== undefined && isSourceMissing(error, resolvConf)) return this.#create(rest, secretEnv);
+        if (statusOf(error) !== 409) throw engineError(error, `create ${name}`);
+        const standing = await this.#standing(name);
+        if (standing) return standing;
+        // The name is in use until the previous container is removed.
+        if (this.#clock.monotonic() >= until) throw engineError(error, `create ${name}`);
+        await this.#clock.sleep(lingerStepMs);
+      }
+    }
+  }
+
+  /** Asked only once. The engine may run on another machine. */
+  async #asked(): Promise<EngineMachine> {
+    try {
+      this.#machine ??= (await this.#ask.info()) as EngineMachine;
+      this.#starts.cpus = this.#machine.NCPU;
+      return this.#machine;
+    } catch (error) {
+      throw engineError(error, 'read the number of CPUs and the log driver of Docker');
+    }
+  }
+
+  /** This node's existing container of that name; undefined while it is being removed. */
+  async #standing(name: string): Promise<string | undefined> {
+    const found = await this.#inspect(name);
+    if (!found || found.State.Status === 'removing' || found.State.Dead) return undefined;
+    if (this.#isOurs(found)) return found.Id;
+    throw new PhotonError('engine_failed', `the container name ${name} is in use by a container that this agent does not manage`, {
+      next: `Check it with docker inspect ${name}, then rename or remove it`,
+    });
+  }
+
+  #isOurs(found: Docker.ContainerInspectInfo): boolean {
+    const labels = labelsOf(found.Config.Labels);
+    return labels.cluster === this.#options.clusterId && labels.node === this.#options.nodeId;
+  }
+
+  /** Whether the container exists. Throws if it does not have this node's labels. */
+  async #present(id: string): Promise<boolean> {
+    if (this.#ours.has(id)) return true;
+    const found = await this.#inspect(id);
+    if (!found) return false;
+    if (!this.#isOurs(found))
+      throw new PhotonError('engine_failed', `could not use container ${id.slice(0, 12)}: this agent does not manage it`);
+    this.#ours.add(found.Id);
+    return true;
+  }
+
+  async start(id: string): Promise<void> {
+    const short = id.slice(0, 12);
+    if (!(await this.#present(id))) throw new PhotonError('engine_failed', `could not start container ${short}: it no longer exists`);
+    this.#changing.add(id);
+    try {
+      await this.#starts.run(() => this.#work.getContainer(id).start());
+    } catch (error) {
+      if (statusOf(error) === 304) return;
+      if (wordsOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
+        throw new PhotonError('unit_broken', `could not start container ${short}: its configuration files are missing`, { cause: error });
+      const address = isAddressTaken(error) ? fixedAddressOf(await this.#inspect(id)) : undefined;
+      throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
+    } finally {
+      this.#changing.delete(id);
+      this.#forget(id);
+    }
+  }
+
+  async stop(id: string, signal: string, timeoutS: number): Promise<void> {
+    if (!(await this.#present(id))) return;
+    this.#changing.add(id);
+    try {
+      if (timeoutS > 0) {
+        const declared = signal === defaultStopSignal ? await this.#declaredSignal(id) : signal;
+        // The engine refuses an invalid signal of an image.
+        const sent = this.#kill(id, declared).catch((error: unknown) =>
+          declared === signal ? Promise.reject(error) : this.#kill(id, signal),
+        );
+        if (!(await sent)) return;
+        if (await this.#waitForExit(id, timeoutS * 1000)) return;
+      }
+      if (!(await this.#kill(id, 'SIGKILL'))) return;
+      if (await this.#waitForExit(id, killTimeoutMs)) return;
+      throw new PhotonError('engine_failed', `container ${id.slice(0, 12)} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
+    } finally {
+      this.#changing.delete(id);
+      this.#forget(id);
+    }
+  }
+
+  /** The signal that the container has from its image. */
+  async #declaredSignal(id: string): Promise<string> {
+    const { StopSignal: signal } = ((await this.#inspect(id))?.Config ?? {}) as { StopSignal?: string };
+    return signal || defaultStopSignal;
+  }
+
+  /** Returns false if there is no running container. */
+  async #kill(id: string, signal: string): Promise<boolean> {
+    try {
+      await this.#work.getContainer(id).kill({ signal });
+      return true;
+    } catch (error) {
+      if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(wordsOf(error)))) return false;
+      throw engineError(error, `stop container ${id.slice(0, 12)}`);
+    }
+  }
+
+  /** Waits until the container has exited. After a lost connection it checks again. */
+  async #waitForExit(id: string, timeoutMs: number): Promise<boolean> {
+    const until = this.#clock.monotonic() + timeoutMs;
+    for (;;) {
+      const left = until - this.#clock.monotonic();
+      const found = await this.#inspect(id);
+      if (!found || !found.State.Running) return true;
+      if (left <= 0) return false;
+      const abort = new AbortController();
+      const timer = this.#clock.after(left, () => abort.abort());
+      try {
+        await this.#stream.getContainer(id).wait({ condition: 'not-running', abortSignal: abort.signal } as { condition: 'not-running' });
+      } catch (error) {
+        if (!abort.signal.aborted) await this.#clock.sleep(lingerStepMs);
+        if (statusOf(error) === 404) return true;
+      } finally {
+        timer.cancel();
+      }
+    }
+  }
+
+  async remove(id: string): Promise<void> {
+    if (!(await this.#present(id))) return;
+    this.#changing.add(id);
+    try {
+      // Without `v`: volumes that the image declares may have the app's data.
+      await this.#work.getContainer(id).remove({ force: true });
+    } catch (error) {
+      const status = statusOf(error);
+      if (status !== 404 && status !== 409) throw engineError(error, `remove container ${id.slice(0, 12)}`);
+      if (status === 409) await this.#waitForRemoval(id, error);
+    } finally {
+      this.#changing.delete(id);
+      this.#forget(id);
+    }
+    this.#ours.delete(id);
+  }
+
+  async output(id: string): Promise<Output> {
+    if (!(await this.#present(id))) return { text: '', cut: false };
+    try {
+      const stream = await this.#ask.getContainer(id).logs({ stdout: true, stderr: true, follow: false, tail: outputLines });
+      const bytes = withoutHeads(Buffer.from(stream));
+      // The engine returned as many lines as requested, so there may be earlier ones.
+      const lines = bytes.subarray(-outputBytes).toString('latin1').split('\n').length - 1;
+      return outputOf(bytes, lines >= outputLines);
+    } catch (error) {
+      throw engineError(error, `read the output of container ${id.slice(0, 12)}`);
+    }
+  }
+
+  /** Waits for a removal that is already running, most likely from an earlier request whose answer was lost. */
+  async #waitForRemoval(id: string, error: unknown): Promise<void> {
+    const until = this.#clock.monotonic() + lingerMs;
+    while (await this.#inspect(id)) {
+      if (this.#clock.monotonic() >= until) throw engineError(error, `remove container ${id.slice(0, 12)}`);
+      await this.#clock.sleep(lingerStepMs);
+    }
+  }
+
+  ensureNetwork(service: string, hasIpv6 = false): Promise<UnitNetwork> {
+    return this.#networks.ensure(service, hasIpv6);
+  }
+
+  networks(): Promise<UnitNetwork[]> {
+    return this.#networks.list();
+  }
+
+  removeNetwork(name: string): Promise<void> {
+    return this.#networks.remove(name);
+  }
+
+  volumes(names: ReadonlySet<string>): Promise<EngineVolume[]> {
+    return this.#volumes.list(names);
+  }
+
+  removeVolume(name: string): Promise<boolean> {
+    return this.#volumes.remove(name);
+  }
+
+  subscribe(onChange: (instance?: string) => void): { cancel(): void } {
+    this.#subscribers.add(onChange);
+    this.#events ??= this.#follow();
+    return {
+      cancel: () => {
+        this.#subscribers.delete(onChange);
+        if (this.#subscribers.size > 0) return;
+        this.#events?.close();
+        this.#events = undefined;
+        this.#stopCaching();
+      },
+    };
+  }
+
+  #follow(): DockerEvents {
+    const { clusterId, nodeId } = this.#options;
+    return new DockerEvents({
+      stream: this.#stream,
+      unary: this.#ask,
+      clusterId,
+      nodeId,
+      clock: this.#clock,
+      log: this.#log,
+      onChange: (instance, id) => {
+        if (id) this.#forget(id);
+        else this.#forgetAll();
+        for (const tell of this.#subscribers) tell(instance);
+      },
+      onLive: (live) => {
+        if (live) this.#live = true;
+        else this.#stopCaching();
+      },
+    });
+  }
+
+  /** The event stream is down, so cached answers may be outdated. */
+  #stopCaching(): void {
+    this.#live = false;
+    this.#forgetAll();
+  }
+
+  #forget(id: string): void {
+    this.#changes++;
+    this.#remembered.delete(id);
+  }
+
+  #forgetAll(): void {
+    this.#changes++;
+    this.#remembered.clear();
+  }
+}

@@ -1,0 +1,161 @@
+// Follows Docker's event stream for this node's containers, and reports possible changes.
+// Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything may have changed,
+// because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream is replaced after five minutes.
+import type { Readable } from 'node:stream';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
+import type Docker from 'dockerode';
+import { refusalOf, wordsOf } from './errors.ts';
+import { labelNames } from './container-spec.ts';
+
+export interface EventOptions {
+  /** For the stream; must have no idle timeout. */
+  stream: Docker;
+  /** For pings; must have a short timeout. */
+  unary: Docker;
+  clusterId: string;
+  nodeId: string;
+  clock: Clock;
+  log: Log;
+  onChange: (instance: string | undefined, containerId: string | undefined) => void;
+  /** Whether a stream is connected. Without one, the caller must not cache anything. */
+  onLive: (live: boolean) => void;
+}
+
+const pingEveryMs = 10_000;
+const replaceAfterMs = 300_000;
+const backoffMs = { first: 200, longest: 10_000 };
+/** Others, such as exec and attach, do not change the state. A health check is reported only if it changes the health. */
+const relevant = new Set([
+  'health_status',
+  'create',
+  'start',
+  'die',
+  'oom',
+  'stop',
+  'kill',
+  'destroy',
+  'pause',
+  'unpause',
+  'restart',
+  'update',
+  'rename',
+]);
+
+interface DockerEvent {
+  Action?: string;
+  timeNano?: number;
+  time?: number;
+  Actor?: { ID?: string; Attributes?: Record<string, string> };
+}
+
+export class DockerEvents {
+  readonly #options: EventOptions;
+  readonly #closing = new AbortController();
+  #abort = new AbortController();
+  #failures = 0;
+  /** Time of the last event in seconds on the engine's clock: the next stream starts there. */
+  #since: number | undefined;
+  #timers: Timer[] = [];
+
+  constructor(options: EventOptions) {
+    this.#options = options;
+    this.#begin();
+  }
+
+  #begin(): void {
+    const again = (): void => void this.#options.clock.after(backoffMs.longest, () => this.#begin());
+    contain('docker_events', { destroy: again }, () => this.#run())();
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#cut();
+    this.#abort.abort();
+  }
+
+  #cut(): void {
+    for (const timer of this.#timers) timer.cancel();
+    this.#timers = [];
+  }
+
+  async #run(): Promise<void> {
+    const { clock, log, onLive } = this.#options;
+    while (!this.#closing.signal.aborted) {
+      this.#abort = new AbortController();
+      try {
+        await this.#follow(this.#abort);
+      } catch (error) {
+        const refusal = this.#failures === 0 ? refusalOf(error, 'follow the events of the engine') : undefined;
+        if (refusal) log.warn({ err: refusal }, 'the agent sees changes of containers late');
+        else if (!this.#closing.signal.aborted) log.debug({ reason: wordsOf(error) }, 'docker event stream ended');
+      }
+      this.#cut();
+      onLive(false);
+      if (this.#closing.signal.aborted) return;
+      const delayMs = Math.min(backoffMs.longest, backoffMs.first * 2 ** Math.min(this.#failures++, 10));
+      await clock.sleep(delayMs, this.#closing.signal).catch(() => undefined);
+    }
+  }
+
+  /** Resolves when the stream ends. */
+  async #follow(abort: AbortController): Promise<void> {
+    const { stream, clusterId, nodeId, clock, onLive, onChange } = this.#options;
+    const filters = { type: ['container'], label: [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`] };
+    const query = { filters, ...(this.#since === undefined ? {} : { since: this.#since }), abortSignal: abort.signal };
+    // The client accepts abortSignal, but its types lack it.
+    const answer: Promise<NodeJS.ReadableStream> = stream.getEvents(query as Docker.GetEventsOptions);
+    const events = (await answer) as Readable;
+    // An abort after the answer began does not end the stream.
+    const end = (): void => {
+      events.destroy(new Error('replaced'));
+    };
+    abort.signal.addEventListener('abort', end, { once: true });
+    if (abort.signal.aborted) end();
+    this.#failures = 0;
+    onLive(true);
+    onChange(undefined, undefined);
+    this.#timers.push(clock.after(replaceAfterMs, () => abort.abort()));
+    this.#watchdog(abort);
+    await this.#read(events);
+  }
+
+  #watchdog(abort: AbortController): void {
+    const { clock, unary } = this.#options;
+    this.#timers.push(
+      clock.after(pingEveryMs, () => {
+        unary.ping().then(
+          () => {
+            if (!abort.signal.aborted && !this.#closing.signal.aborted) this.#watchdog(abort);
+          },
+          () => abort.abort(),
+        );
+      }),
+    );
+  }
+
+  /** Each event is one line of JSON, but a line may span several chunks. */
+  async #read(events: AsyncIterable<string | Buffer>): Promise<void> {
+    const decoder = new TextDecoder();
+    let rest = '';
+    for await (const chunk of events) {
+      rest += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true });
+      const lines = rest.split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) if (line.trim() !== '') this.#take(line);
+    }
+  }
+
+  #take(line: string): void {
+    let event: DockerEvent;
+    try {
+      event = JSON.parse(line) as DockerEvent;
+    } catch {
+      this.#options.onChange(undefined, undefined);
+      return;
+    }
+    if (event.time !== undefined) this.#since = event.time;
+    const action = event.Action?.split(':')[0] ?? '';
+    if (relevant.has(action)) this.#options.onChange(event.Actor?.Attributes?.[labelNames.instance], event.Actor?.ID);
+  }
+}

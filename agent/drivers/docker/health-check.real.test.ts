@@ -1,0 +1,137 @@
+// Health checks that Docker runs in containers, as the agent sees them.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, before, describe, it } from 'node:test';
+import Docker from 'dockerode';
+import { unitSpec } from '#agent/testing/unit-spec.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import type { UnitCheck, UnitHealth } from '#plan/shared/unit.ts';
+import type { Engine } from '#platform/ports.ts';
+import { createDockerEngine } from './engine.ts';
+
+const clusterId = `hc-${randomBytes(3).toString('hex')}`;
+const checkedImage = 'localhost/checked-app:1';
+const times = { intervalMs: 1000, timeoutMs: patienceMs, startPeriodMs: 1500, retries: 2 };
+/** Passes if the file exists, and prints its content or the reason. */
+const readsFile = ['/busybox', 'cat', '/state/ok'];
+
+describe('health checks in containers', () => {
+  let handle: DockerEngineHandle;
+  let docker: Docker;
+  let engine: Engine;
+  let dir: string;
+
+  before(async () => {
+    handle = await startPrivateDocker();
+    docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
+    await ensureBenchImage(handle);
+    const source = await docker.createContainer({ Image: benchImage });
+    const changes = `HEALTHCHECK --retries=1 CMD ${JSON.stringify(readsFile)}`;
+    await source.commit({ repo: 'localhost/checked-app', tag: '1', changes });
+    await source.remove();
+    const options = {
+      clusterId,
+      nodeId: 'n',
+      appAddr: '127.0.0.1',
+      networkPool: '10.215.0.0/16',
+      networkPrefix: 28,
+      filesDirectory: '/nowhere',
+    };
+    engine = createDockerEngine({ socketPath: handle.agentSocketPath, ...options });
+    dir = await mkdtemp(join(tmpdir(), 'photoncloud-health-'));
+    await chmod(dir, 0o755);
+  });
+  afterEach(async () => {
+    for (const unit of await engine.list()) await engine.remove(unit.id);
+    await rm(join(dir, 'ok'), { force: true });
+  });
+  after(async () => {
+    await handle?.stop();
+    await rm(dir, { recursive: true });
+  });
+
+  async function start(image: string, check: UnitCheck | undefined): Promise<string> {
+    const spec = unitSpec({
+      labels: { cluster: clusterId, node: 'n', service: 'web', instance: 'web-0', revision: 'r1' },
+      image,
+      volumes: [{ source: dir, target: '/state', readOnly: true }],
+      ...(check && { check }),
+    });
+    const id = await engine.create(spec);
+    await engine.start(id);
+    return id;
+  }
+
+  const health = async (): Promise<UnitHealth | undefined> => (await engine.list())[0]?.health;
+  const reaches = (state: UnitHealth['state']): Promise<unknown> =>
+    waitFor(`the container to be ${state}`, async () => (await health())?.state === state);
+
+  it('a command fails, passes and fails again; each change is an event, and the last output is kept', async () => {
+    const events: (string | undefined)[] = [];
+    const subscription = engine.subscribe((instance) => events.push(instance));
+    try {
+      // No check ends before the test has seen the start, however busy the machine is.
+      const command = ['/busybox', 'sh', '-c', `until [ -e /state/seen ]; do /busybox sleep 0.1; done; ${readsFile.join(' ')}`];
+      const id = await start(benchImage, { command, ...times });
+      assert.deepEqual(await health(), { state: 'starting', failures: 0 });
+      const changesTo = async (state: UnitHealth['state'], change: () => Promise<void>): Promise<void> => {
+        events.length = 0;
+        await change();
+        await reaches(state);
+        await waitFor('the event', () => events.includes('web-0'));
+      };
+      await changesTo('unhealthy', () => writeFile(join(dir, 'seen'), ''));
+      const missing = await health();
+      assert.equal(missing?.failure?.exitCode, 1);
+      assert.match(missing.failure.output, /No such file/);
+      await changesTo('healthy', () => writeFile(join(dir, 'ok'), 'fine'));
+      assert.deepEqual(await health(), { state: 'healthy', failures: 0 });
+      await changesTo('unhealthy', () => rm(join(dir, 'ok')));
+      await engine.stop(id, 'SIGKILL', 0);
+      assert.equal(await health(), undefined);
+      await rm(join(dir, 'seen'));
+      await engine.start(id);
+      assert.deepEqual(await health(), { state: 'starting', failures: 0 }, 'results of the previous start do not count');
+    } finally {
+      subscription.cancel();
+    }
+  });
+
+  it('a command that hangs or does not exist fails with its reason', async () => {
+    const id = await start(benchImage, { command: ['/busybox', 'sleep', '60'], ...times, timeoutMs: 200 });
+    await reaches('unhealthy');
+    const slow = await health();
+    assert.deepEqual([slow?.failure?.exitCode, slow?.failure?.timeoutMs], [undefined, 200]);
+    await engine.remove(id);
+    await start(benchImage, { command: ['/missing'], ...times });
+    await reaches('unhealthy');
+    assert.match((await health())?.failure?.output ?? '', /\/missing/);
+  });
+
+  it('the check of an image counts, with its own retries, and does not wait for the interval of half a minute', async () => {
+    await writeFile(join(dir, 'ok'), '');
+    const id = await start(checkedImage, times);
+    await reaches('healthy');
+    const { Config } = await docker.getContainer(id).inspect();
+    assert.deepEqual(Config.Healthcheck?.Test, ['CMD', ...readsFile]);
+    assert.equal(Config.Healthcheck.Retries, 1);
+    assert.equal(Config.Healthcheck.StartInterval ?? Config.Healthcheck.Interval, times.intervalMs * 1_000_000);
+    await engine.remove(id);
+    await start(benchImage, times);
+    assert.equal(await health(), undefined, 'an image without a check has no health');
+  });
+
+  it('the health survives a restart of dockerd beside running containers', async () => {
+    await writeFile(join(dir, 'ok'), '');
+    await start(benchImage, { command: readsFile, ...times });
+    await reaches('healthy');
+    await handle.kill();
+    await handle.restart();
+    assert.equal((await waitFor('dockerd', () => health())).state, 'healthy');
+  });
+});

@@ -1,0 +1,254 @@
+// Finds, pulls and removes images. A local image is used as it is; a missing one is pulled once for all callers, with this node's login.
+// Guarantees: removes nothing that is in use, and only the given names of an image.
+import type Docker from 'dockerode';
+import { PhotonError } from '#model/errors.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import type { Clock, ImageStore } from '#platform/ports.ts';
+import { loginAdvice, type RegistryLogin, registryOf, wantsLogin } from '#registry/login-for-image.ts';
+import type { StoredImage } from '#plan/node/images/view.ts';
+import { fullReference, referenceOf } from '#plan/shared/image.ts';
+import { labelNames } from './container-spec.ts';
+import { engineError, pullAdvice, statusOf, wordsOf } from './errors.ts';
+import { findLogin } from '#registry/logins.ts';
+
+/** A pull without progress for this long is aborted. */
+const silenceMs = 120_000;
+
+/** Untagged images have this in place of a name. */
+const nameless = '<none>';
+
+interface Found {
+  digest: string;
+  /** Its id, if it was pulled now. */
+  pulled?: string;
+}
+
+interface Pull {
+  done: Promise<Found>;
+  abort: AbortController;
+  waiting: number;
+}
+
+export interface DockerImagesOptions {
+  /** For queries. */
+  unary: Docker;
+  /** For changes, which take longer. */
+  work: Docker;
+  stream: Docker;
+  clock: Clock;
+  clusterId: string;
+  /** Directory of the Docker configuration with the logins. */
+  configDirectory: string;
+}
+
+export class DockerImages implements ImageStore {
+  readonly #options: DockerImagesOptions;
+  readonly #pulls = new Map<string, Pull>();
+  /** The removal that is running, by the full references of its image. */
+  #removal: { names: readonly string[]; done: Promise<void> } | undefined;
+
+  constructor(options: DockerImagesOptions) {
+    this.#options = options;
+  }
+
+  async ensure(image: string, signal: AbortSignal): Promise<Found> {
+    if (this.#removal?.names.includes(fullReference(image))) await this.#removal.done.catch(() => undefined);
+    const local = await this.#local(image);
+    if (local) return { digest: local.digest };
+    if (image.startsWith('sha256:')) {
+      throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
+        facts: { image },
+        next: 'Name the image by repository and tag or digest',
+      });
+    }
+    const running = this.#pulls.get(image) ?? this.#begin(image);
+    running.waiting++;
+    try {
+      return await untilAborted(running.done, signal);
+    } finally {
+      // The pull stops when its last caller has stopped waiting.
+      if (--running.waiting === 0) running.abort.abort();
+    }
+  }
+
+  #begin(image: string): Pull {
+    const abort = new AbortController();
+    const done = this.#pull(image, abort).finally(() => this.#pulls.delete(image));
+    // If all callers have left, no caller handles this error.
+    done.catch(() => undefined);
+    const pull = { done, abort, waiting: 0 };
+    this.#pulls.set(image, pull);
+    return pull;
+  }
+
+  async list(): Promise<StoredImage[]> {
+    const { clusterId, unary } = this.#options;
+    try {
+      const images = await unary.listImages({ all: true });
+      // Listed last, so that a new container is not missed.
+      const containers = await unary.listContainers({ all: true });
+      const parents = new Set(images.map(({ ParentId: parent }) => parent));
+      const used = new Set(containers.map(({ ImageID: id }) => id));
+      const foreign = new Set(containers.filter(({ Labels }) => Labels[labelNames.cluster] !== clusterId).map(({ ImageID: id }) => id));
+      return images.map(({ Id: id, RepoDigests: digests, RepoTags: tags, Size: sizeBytes }) => ({
+        id,
+        // The API returns null in place of an empty list.
+        names: [...((tags as string[] | null) ?? []), ...(digests ?? [])].filter((name) => !name.startsWith(nameless)),
+        sizeBytes,
+        usedBy: foreign.has(id) || parents.has(id) ? 'others' : used.has(id) ? 'cluster' : 'none',
+      }));
+    } catch (error) {
+      throw engineError(error, 'list the images');
+    }
+  }
+
+  async remove(names: readonly string[]): Promise<void> {
+    const removal = { names: names.map(fullReference), done: this.#remove(names) };
+    this.#removal = removal;
+    await removal.done.finally(() => (this.#removal = undefined));
+  }
+
+  async #remove(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      try {
+        await this.#options.work.getImage(name).remove({ force: false, noprune: true });
+      } catch (error) {
+        // With the last tag of a repository, its digests are removed too.
+        if (statusOf(error) !== 404) throw engineError(error, `remove image ${name}`);
+      }
+    }
+  }
+
+  /** The defaults of containers of a local image; empty if it is gone. */
+  async configOf(image: string): Promise<Partial<Docker.ImageInspectInfo['Config']>> {
+    return (await this.#inspect(image))?.Config ?? {};
+  }
+
+  async #local(image: string): Promise<{ digest: string; id: string } | undefined> {
+    const found = await this.#inspect(image);
+    if (!found) return undefined;
+    const { digest, name } = referenceOf(image);
+    const digests = found.RepoDigests ?? [];
+    // One image may have several digests: one for each manifest that contains it.
+    const own = digests.find((one) => one === `${name}@${digest}`) ?? digests.find((one) => one.startsWith(`${name}@`));
+    return { digest: own ?? digests[0] ?? found.Id, id: found.Id };
+  }
+
+  async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {
+    try {
+      return await this.#options.unary.getImage(image).inspect();
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw engineError(error, `look for image ${image}`);
+    }
+  }
+
+  async #pull(image: string, abort: AbortController): Promise<Found> {
+    const { configDirectory } = this.#options;
+    const registry = registryOf(image);
+    const found = await findLogin(registry, configDirectory, abort.signal);
+    try {
+      return await this.#pullWith(found.login, image, abort);
+    } catch (error) {
+      if (!(error instanceof PhotonError) || error.facts.registry === undefined) throw error;
+      throw new PhotonError('image_missing', error.message, {
+        cause: error,
+        facts: error.facts,
+        next: loginAdvice(registry, configDirectory, found),
+      });
+    }
+  }
+
+  async #pullWith(login: RegistryLogin | undefined, image: string, abort: AbortController): Promise<Found> {
+    const { clock, stream } = this.#options;
+    let silent = false;
+    const watch = (): { cancel(): void } =>
+      clock.after(silenceMs, () => {
+        silent = true;
+        abort.abort();
+      });
+    let timer = watch();
+    let failure: string | undefined;
+    try {
+      const { digest, name, tag } = referenceOf(image);
+      const options = { fromImage: name, tag: digest ?? tag, abortSignal: abort.signal };
+      const progress = (await stream.createImage(login, options)) as NodeJS.ReadableStream & { destroy(): void };
+      abort.signal.addEventListener('abort', () => progress.destroy(), { once: true });
+      failure = await readProgress(progress, () => {
+        timer.cancel();
+        timer = watch();
+      });
+    } catch (error) {
+      if (silent)
+        throw new PhotonError('engine_failed', `could not pull ${image}: no progress for ${silenceMs / 1000} s`, { cause: error });
+      if (abort.signal.aborted) throw new PhotonError('aborted', `pulling ${image} was stopped`, { cause: error });
+      throw pullError(error, image);
+    } finally {
+      timer.cancel();
+    }
+    // A broken stream looks like a complete one: only an inspection proves that the image is here.
+    const pulled = await this.#local(image);
+    if (pulled) return { digest: pulled.digest, pulled: pulled.id };
+    throw missing(image, failure ?? 'the pull ended early');
+  }
+}
+
+function missing(image: string, words: string): PhotonError {
+  if (/no space left|disk quota/i.test(words)) {
+    return new PhotonError('disk_full', `could not pull ${image}: ${words}`, {
+      next: nextStep('disk_full'),
+    });
+  }
+  return unavailable(image, words);
+}
+
+function unavailable(image: string, words: string, cause?: unknown): PhotonError {
+  return new PhotonError('image_missing', `could not pull ${image}: ${words}`, {
+    facts: { image, ...(wantsLogin(words) && { registry: registryOf(image) }) },
+    next: pullAdvice(words),
+    cause,
+  });
+}
+
+/** The engine reports an unreachable registry with status 500. For the caller the image is missing. */
+function pullError(thrown: unknown, image: string): PhotonError {
+  const error = engineError(thrown, `pull ${image}`);
+  const isMissing = error.code === 'image_missing' || (error.code === 'engine_failed' && statusOf(thrown) !== undefined);
+  return isMissing ? unavailable(image, wordsOf(thrown), thrown) : error;
+}
+
+/** Reads the stream and returns its first error: a failed pull also has status 200. */
+async function readProgress(stream: AsyncIterable<Buffer | string>, onProgress: () => void): Promise<string | undefined> {
+  let rest = '';
+  let failure: string | undefined;
+  const take = (line: string): void => {
+    if (failure !== undefined || line.trim() === '') return;
+    try {
+      const { error } = JSON.parse(line) as { error?: string };
+      if (error) failure = error;
+    } catch {
+      // The line is incomplete. The inspection after the pull decides.
+    }
+  };
+  for await (const chunk of stream) {
+    onProgress();
+    rest += String(chunk);
+    const lines = rest.split('\n');
+    rest = lines.pop() ?? '';
+    for (const line of lines) take(line);
+  }
+  take(rest);
+  return failure;
+}
+
+function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => reject(new PhotonError('aborted', 'stopped while waiting for an image', { cause: signal.reason }));
+    if (signal.aborted) {
+      stop();
+      return;
+    }
+    signal.addEventListener('abort', stop, { once: true });
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop));
+  });
+}

@@ -1,0 +1,114 @@
+// The output of real containers, as readers of the agent's API get it.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { after, before, test } from 'node:test';
+import Docker from 'dockerode';
+import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { containerName } from '#model/unit-names.ts';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
+import { labelNames } from './container-spec.ts';
+import { DockerLogs } from './logs.ts';
+
+const clusterId = `dl-${randomBytes(3).toString('hex')}`;
+const signal = new AbortController().signal;
+let handle: DockerEngineHandle;
+let docker: Docker;
+let logs: DockerLogs;
+
+before(async () => {
+  handle = await startPrivateDocker();
+  await ensureBenchImage(handle);
+  docker = new Docker({ socketPath: handle.socketPath });
+  logs = new DockerLogs({ socketPath: handle.agentSocketPath, clusterId, nodeId: 'node-1', clock: systemClock });
+});
+
+after(() => handle?.stop());
+
+async function container(instance: string, script: string): Promise<Docker.Container> {
+  const labels = { [labelNames.cluster]: clusterId, [labelNames.node]: 'node-1', [labelNames.instance]: instance };
+  const made = await docker.createContainer({
+    name: containerName(clusterId, instance),
+    Image: benchImage,
+    Entrypoint: ['/busybox', 'sh', '-c', script],
+    Labels: labels,
+    HostConfig: { NetworkMode: 'none' },
+  });
+  await made.start();
+  return made;
+}
+
+async function collect(instance: string, query: Partial<LogQuery>, found: LogItem[] = []): Promise<LogItem[]> {
+  const items = (await logs.read(instance, { follow: false, ...query }, signal)) ?? assert.fail('no output');
+  for await (const some of items) found.push(...some);
+  return found;
+}
+
+const textOf = (items: readonly LogItem[]): string[] => items.flatMap((item) => ('text' in item ? [item.text] : []));
+
+test('a follower gets each line once, also if the container starts again, until it is removed', async () => {
+  const one = await container(
+    'web-0',
+    'i=0; while [ $i -lt 3000 ]; do echo line $i; i=$((i+1)); done; echo error >&2; /busybox sleep 1; echo end',
+  );
+  const found: LogItem[] = [];
+  const following = collect('web-0', { follow: true }, found);
+  await waitFor('the end', () => textOf(found).includes('end'));
+  // The engine returns the last line before it has noticed the exit.
+  await one.wait();
+  await one.start();
+  await waitFor('the second end', () => textOf(found).filter((text) => text === 'end').length === 2);
+  await one.remove({ force: true });
+  await following;
+  const run = [...Array.from({ length: 3000 }, (_, at) => `line ${at}`), 'end'];
+  assert.deepEqual(
+    textOf(found).filter((text) => text !== 'error'),
+    [...run, ...run],
+  );
+  assert.equal(await logs.read('web-0', { follow: false }, signal), undefined);
+});
+
+test('a follower with a tail of 0 gets only new lines', async () => {
+  const one = await container('tail-0', 'if [ -e /ran ]; then echo new; else echo old; echo >/ran; fi');
+  await one.wait();
+  const found: LogItem[] = [];
+  const following = collect('tail-0', { follow: true, tail: 0 }, found);
+  await waitFor('the end of the old output', () => found.some((item) => 'live' in item));
+  await one.start();
+  await waitFor('the new line', () => textOf(found).includes('new'));
+  await one.remove({ force: true });
+  assert.deepEqual(textOf(await following), ['new']);
+});
+
+test('if an app writes to stdout and stderr at the same time, a reader gets all lines, also when it continues', async () => {
+  const one = await container('both-0', '/busybox seq 1 20000 >&2 & /busybox seq 20001 40000; wait');
+  await one.wait();
+  const all = (await collect('both-0', {})).filter((item) => 'at' in item);
+  const lines = textOf(all);
+  assert.deepEqual([lines.length, new Set(lines).size], [40_000, 40_000]);
+  // Continues just before a line that the engine stored late, if this run has one.
+  const late = all.findIndex(({ time }, index) => time < (all[index - 1]?.time ?? ''));
+  const next = Math.max(1, late);
+  assert.deepEqual(textOf(await collect('both-0', { after: all[next - 1]?.at ?? '' })), lines.slice(next));
+  await one.remove({ force: true });
+});
+
+test('a reader continues after a line, gets the last lines, and the beginning of an endless one', async () => {
+  const one = await container(
+    'web-1',
+    'echo one; echo two; echo three; /busybox head -c 300000 /dev/zero | /busybox tr "\\0" x; echo; echo last',
+  );
+  await one.wait();
+  const all = await collect('web-1', {});
+  assert.deepEqual(
+    textOf(all).map((text) => text.slice(0, 5)),
+    ['one', 'two', 'three', 'xxxxx', 'last'],
+  );
+  assert.ok(all[3] && 'cut' in all[3] && all[3].text.length === 65_536);
+  assert.ok(all[0] && 'at' in all[0]);
+  assert.deepEqual(textOf(await collect('web-1', { after: all[0].at })).slice(0, 2), ['two', 'three']);
+  assert.deepEqual(textOf(await collect('web-1', { tail: 1 })), ['last']);
+  await one.remove({ force: true });
+});

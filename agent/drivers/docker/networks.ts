@@ -1,0 +1,229 @@
+// Manages the bridge of each service on this node.
+// Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the pool and
+// overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
+import { createSocket } from 'node:dgram';
+import { readFile } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
+import type Docker from 'dockerode';
+import { PhotonError } from '#model/errors.ts';
+import type { UnitNetwork } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { engineError, statusOf, wordsOf } from './errors.ts';
+import { labelNames, networkName } from './container-spec.ts';
+import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/shared/subnet.ts';
+import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
+
+export interface NetworkOptions {
+  clusterId: string;
+  nodeId: string;
+  networkPool: string;
+  networkPrefix: number;
+}
+
+/** Number of subnets to try if the engine rejects one that looked free. */
+const attempts = 64;
+
+/** Subnets that the host has routes to or addresses in. */
+export async function hostSubnets(): Promise<Subnet[]> {
+  const found: Subnet[] = [];
+  for (const addresses of Object.values(networkInterfaces())) {
+    for (const address of addresses ?? []) {
+      const subnet = address.family === 'IPv4' && address.cidr ? parseSubnet(address.cidr) : undefined;
+      if (subnet) found.push(subnet);
+    }
+  }
+  const routes = await readFile('/proc/net/route', 'utf8').catch(() => '');
+  for (const line of routes.split('\n').slice(1)) {
+    const [, destination, , , , , , mask] = line.split('\t');
+    if (!destination || !mask) continue;
+    const prefix = littleEndian(mask).toString(2).replaceAll('0', '').length;
+    // The default route covers all addresses, but reserves none.
+    if (prefix > 0) found.push({ base: littleEndian(destination), prefix });
+  }
+  return found;
+}
+
+function littleEndian(hex: string): number {
+  return Buffer.from(hex.padStart(8, '0'), 'hex').readUInt32LE(0);
+}
+
+/** Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source. Sends nothing. */
+export function isOwnAddress(address: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4');
+    const done = (isOwn: boolean): void => void socket.close(() => resolve(isOwn));
+    socket.once('error', () => done(false));
+    socket.connect(9, address, (failed?: Error) => done(!failed && socket.address().address === address));
+  });
+}
+
+type Listed = Docker.NetworkInspectInfo;
+
+/** Names of this machine's interfaces, also of those that are down. */
+async function interfaceNames(): Promise<ReadonlySet<string>> {
+  const text = (await diskFiles.read('/proc/net/dev')) ?? '';
+  return new Set(text.split('\n').flatMap((line) => /^\s*(\S+):/.exec(line)?.[1] ?? []));
+}
+
+function bridgeOf(network: Pick<Listed, 'Id' | 'Options'>, here: ReadonlySet<string>): Pick<UnitNetwork, 'bridge'> {
+  const bridge = bridgeNameOf(network);
+  return here.has(bridge) ? { bridge } : {};
+}
+
+/** The engine names a bridge after its network's id, unless the network says otherwise. */
+function bridgeNameOf({ Id: id, Options: options }: Pick<Listed, 'Id' | 'Options'>): string {
+  return options?.['com.docker.network.bridge.name'] ?? `br-${id.slice(0, 12)}`;
+}
+
+function subnetsOf(network: Listed): Subnet[] {
+  return (network.IPAM?.Config ?? []).map((config) => parseSubnet(config.Subnet ?? '')).filter((subnet) => subnet !== undefined);
+}
+
+interface Endpoint {
+  IPAddress: string;
+  IPPrefixLen: number;
+}
+
+/** The container's address that is reachable from this host. The bridges of a rootless or remote engine are not. */
+export function reachableAddress(endpoints: readonly Endpoint[], host: readonly Subnet[]): string | undefined {
+  const isHere = ({ IPAddress, IPPrefixLen }: Endpoint): boolean => {
+    const subnet = parseSubnet(`${IPAddress}/${IPPrefixLen}`);
+    return host.some(({ base, prefix }) => base === subnet?.base && prefix === subnet.prefix);
+  };
+  return endpoints.find((endpoint) => endpoint.IPAddress !== '' && isHere(endpoint))?.IPAddress;
+}
+
+export class DockerNetworks {
+  readonly #docker: Docker;
+  readonly #options: NetworkOptions;
+  readonly #pool: Subnet;
+  readonly #making = new Map<string, Promise<UnitNetwork>>();
+  /** Ids. The engine still lists them for a moment without a bridge, like networks of a remote engine. */
+  readonly #leaving = new Set<string>();
+
+  constructor(docker: Docker, options: NetworkOptions) {
+    this.#docker = docker;
+    this.#options = options;
+    this.#pool = parsePool(options.networkPool, options.networkPrefix);
+  }
+
+  /** Concurrent calls for one service return the same network. */
+  ensure(service: string, hasIpv6: boolean): Promise<UnitNetwork> {
+    const { clusterId, nodeId } = this.#options;
+    const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
+    const running = this.#making.get(name);
+    if (running) return running;
+    const made = this.#ensure(name, service, hasIpv6).finally(() => this.#making.delete(name));
+    this.#making.set(name, made);
+    return made;
+  }
+
+  async list(): Promise<UnitNetwork[]> {
+    const networks = await this.#ours();
+    // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no DNS server.
+    const here = await interfaceNames();
+    for (const id of this.#leaving) if (!networks.some((network) => network.Id === id)) this.#leaving.delete(id);
+    const staying = networks.filter(({ Id: id }) => !this.#leaving.has(id));
+    return staying.map((network) => this.#described(network, here)).filter((network) => network !== undefined);
+  }
+
+  async remove(name: string): Promise<void> {
+    const found = (await this.#ours()).find((network) => network.Name === name);
+    if (!found) return;
+    this.#leaving.add(found.Id);
+    try {
+      await this.#docker.getNetwork(found.Id).remove();
+    } catch (error) {
+      this.#leaving.delete(found.Id);
+      if (statusOf(error) !== 404) throw engineError(error, `remove network ${name}`);
+    }
+  }
+
+  async #ours(): Promise<Listed[]> {
+    const { clusterId, nodeId } = this.#options;
+    try {
+      return await this.#docker.listNetworks({
+        filters: { label: [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`] },
+      });
+    } catch (error) {
+      throw engineError(error, 'list the networks');
+    }
+  }
+
+  #described(network: Listed, here: ReadonlySet<string>): UnitNetwork | undefined {
+    const configs = network.IPAM?.Config ?? [];
+    const config = configs.find(({ Subnet: cidr = '' }) => !cidr.includes(':'));
+    const six = configs.find(({ Subnet: cidr = '' }) => cidr.includes(':'));
+    const service = network.Labels?.[labelNames.service];
+    if (!config?.Subnet || !service) return undefined;
+    const subnet = parseSubnet(config.Subnet);
+    const gateway = config.Gateway ?? (subnet ? gatewayOf(subnet) : undefined);
+    if (!gateway) return undefined;
+    const ipv6 = six?.Subnet && six.Gateway ? { ipv6: { subnet: six.Subnet, gateway: six.Gateway } } : {};
+    return { name: network.Name, service, subnet: config.Subnet, gateway, ...ipv6, ...bridgeOf(network, here) };
+  }
+
+  async #existing(name: string): Promise<UnitNetwork | undefined> {
+    const found = (await this.#ours()).find((network) => network.Name === name);
+    return found && this.#described(found, await interfaceNames());
+  }
+
+  async #ensure(name: string, service: string, hasIpv6: boolean): Promise<UnitNetwork> {
+    const { networkPrefix } = this.#options;
+    const existing = await this.#existing(name);
+    if (existing) return existing;
+    const used = await hostSubnets();
+    try {
+      for (const network of await this.#docker.listNetworks()) used.push(...subnetsOf(network));
+    } catch (error) {
+      throw engineError(error, 'list the networks');
+    }
+    // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use these addresses.
+    const taken = used.filter((subnet) => subnet.prefix > this.#pool.prefix || !overlaps(subnet, this.#pool));
+    let tried = 0;
+    for (const subnet of freeSubnets(this.#pool, networkPrefix, taken, name)) {
+      // Containers among the virtual addresses of services would be unreachable.
+      if (await isOwnAddress(gatewayOf(subnet))) continue;
+      if (tried++ === attempts) break;
+      // The engine does not say which of the two subnets is in use.
+      const ipv6 = hasIpv6 ? { ipv6: ipv6SubnetOf(`${name} ${tried}`) } : {};
+      const made = await this.#create({ name, service, subnet: subnetText(subnet), gateway: gatewayOf(subnet), ...ipv6 });
+      if (made) return made;
+    }
+    throw new PhotonError('engine_failed', `no free subnet of /${networkPrefix} is left for service ${service}`, {
+      where: `docker.network_pool ${this.#options.networkPool}`,
+      next: "Set a larger docker.network_pool or a higher docker.network_prefix in the agent's configuration",
+    });
+  }
+
+  /** Returns undefined if the engine reports that the subnet is in use, as when another agent has just taken it. */
+  async #create(network: UnitNetwork): Promise<UnitNetwork | undefined> {
+    const { clusterId, nodeId } = this.#options;
+    const { ipv6, name, service } = network;
+    const subnets = [network, ipv6].filter((one) => one !== undefined);
+    try {
+      const { id } = await this.#docker.createNetwork({
+        Name: name,
+        CheckDuplicate: true,
+        Driver: 'bridge',
+        ...(ipv6 && { EnableIPv6: true }),
+        IPAM: { Driver: 'default', Config: subnets.map(({ gateway, subnet }) => ({ Subnet: subnet, Gateway: gateway })) },
+        Labels: { [labelNames.cluster]: clusterId, [labelNames.node]: nodeId, [labelNames.service]: service },
+      });
+      return { ...network, ...bridgeOf({ Id: id }, await interfaceNames()) };
+    } catch (error) {
+      if (/overlap|conflicts with network|already in use/i.test(wordsOf(error))) return undefined;
+      const standing = statusOf(error) === 409 ? await this.#existing(name) : undefined;
+      if (standing) return standing;
+      const failure = engineError(error, `create network ${name}`);
+      throw ipv6 && failure.code === 'engine_failed' ? withoutIpv6(failure) : failure;
+    }
+  }
+}
+
+/** The engine's message names a file or a kernel module, but not what to do. */
+function withoutIpv6(failure: PhotonError): PhotonError {
+  const advice =
+    'Check that the kernel of this node has IPv6 (no ipv6.disable=1 in /proc/cmdline), choose another node with placement, or remove run.ipv6';
+  return new PhotonError(failure.code, failure.message, { cause: failure.cause, next: advice, facts: { ...failure.facts, advice } });
+}

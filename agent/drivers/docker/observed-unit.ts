@@ -1,0 +1,68 @@
+// Converts the engine's description of a container to a Unit. Pure.
+import type Docker from 'dockerode';
+import type { Subnet } from '#plan/shared/subnet.ts';
+import type { Unit, UnitState } from '#platform/ports.ts';
+import type { CheckFailure, UnitHealth } from '#plan/shared/unit.ts';
+import { labelsOf, resolvConfTarget } from './container-spec.ts';
+import { reachableAddress } from './networks.ts';
+
+const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
+
+/** The address that the container has at each start; undefined if the engine chooses one. */
+export function fixedAddressOf(found: Docker.ContainerInspectInfo | undefined): string | undefined {
+  for (const { IPAMConfig } of Object.values(found?.NetworkSettings.Networks ?? {})) {
+    const { IPv4Address: address } = (IPAMConfig ?? {}) as { IPv4Address?: string };
+    if (address) return address;
+  }
+  return undefined;
+}
+
+const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
+const defaultTimeoutMs = 30_000;
+const nanosPerMs = 1_000_000;
+
+/** The health of a running container; undefined if it has no health check. */
+function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | undefined {
+  const { Health: health, StartedAt } = State;
+  const state = healthStates.find((one) => one === health?.Status);
+  if (!health || !state) return undefined;
+  const last = health.Log?.at(-1);
+  // The engine keeps the results of previous starts.
+  const failed = last && last.ExitCode !== 0 && Date.parse(last.Start) >= Date.parse(StartedAt);
+  const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultTimeoutMs;
+  return { state, failures: health.FailingStreak, ...(failed && { failure: failureOf(last, timeoutMs) }) };
+}
+
+type CheckResult = NonNullable<Docker.ContainerInspectInfo['State']['Health']>['Log'][number];
+
+function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: number): CheckFailure {
+  if (ExitCode > 0) return { exitCode: ExitCode, output: Output };
+  return { output: Output, ...(Date.parse(End) - Date.parse(Start) >= timeoutMs && { timeoutMs }) };
+}
+
+/** `host`: subnets of this machine. */
+export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[]): Unit {
+  const state = states[found.State.Status] ?? 'exited';
+  // The agent fixes an address only on bridges that this machine has.
+  const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
+  const resolvConf = found.HostConfig.Mounts?.find(({ Target }) => Target === resolvConfTarget)?.Source;
+  const dns = (found.HostConfig.Dns ?? []) as string[];
+  const startedAt = Date.parse(found.State.StartedAt);
+  const endedAt = Date.parse(found.State.FinishedAt);
+  const health = state === 'running' ? healthOf(found) : undefined;
+  return {
+    id: found.Id,
+    labels: labelsOf(found.Config.Labels),
+    state,
+    // The engine reports "never" as a date in year 1.
+    ...(startedAt > 0 ? { startedAt } : {}),
+    ...(state === 'exited' && endedAt > 0 ? { endedAt } : {}),
+    ...(state === 'exited' ? { exitCode: found.State.ExitCode, oomKilled: found.State.OOMKilled } : {}),
+    ...(found.State.Error ? { error: found.State.Error } : {}),
+    ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),
+    ...(address === undefined ? {} : { address }),
+    ...(resolvConf === undefined ? {} : { resolvConf }),
+    ...(dns.length === 0 ? {} : { dns }),
+    ...(health && { health }),
+  };
+}

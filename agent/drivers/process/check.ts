@@ -1,0 +1,50 @@
+// Runs the health check of an app that is a process.
+// Guarantees: its process group ends with the check, and after its timeout, all its processes are killed. Only the first 4 KiB of its
+// output are kept, as by Docker.
+import type { ChildProcessByStdio } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import type { Readable } from 'node:stream';
+import type { CheckFailure } from '#plan/shared/unit.ts';
+import type { Launch } from '#platform/ports.ts';
+import { tryKill } from '#platform/system/exec.ts';
+import { processesWith } from '#platform/system/procfs.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { spawnIn } from './cgroups.ts';
+import type { UserIds } from './users.ts';
+
+const mostOutput = 4096;
+const checkVariable = 'PHOTONCLOUD_CHECK';
+
+/** Resolves with the reason if the check fails. `groups`: as for `spawnIn`. */
+export function runCheck(
+  { command, args, env, ...rest }: Launch & Partial<UserIds>,
+  groups: readonly string[],
+  timeoutMs: number,
+): Promise<CheckFailure | undefined> {
+  return new Promise((resolve) => {
+    const mark = randomBytes(16).toString('hex');
+    // In a session of its own: a terminal of the agent must not be its terminal.
+    const options = { ...rest, detached: true, env: { ...env, [checkVariable]: mark }, stdio: ['ignore', 'pipe', 'pipe'] as const };
+    const child = spawnIn(groups, [command, ...args], options) as ChildProcessByStdio<null, Readable, Readable>;
+    let output = '';
+    const take = (chunk: string): void => void (output += chunk.slice(0, mostOutput - output.length));
+    const giveUp = systemClock.deadline(timeoutMs, () => {
+      child.kill('SIGKILL');
+      for (const { pid } of processesWith(checkVariable, mark)) tryKill(pid);
+      for (const stream of [child.stdout, child.stderr]) stream.destroy();
+      resolve({ output: `no result within ${timeoutMs} ms\n${output}`, timeoutMs });
+    });
+    child.once('error', (error) => {
+      giveUp();
+      resolve({ output: error.message });
+    });
+    child.once('exit', () => child.pid !== undefined && tryKill(-child.pid));
+    child.once('close', (code, signal) => {
+      giveUp();
+      if (code === 0) resolve(undefined);
+      else resolve(code === null ? { output: `${output}\nended by ${signal}` } : { exitCode: code, output });
+    });
+    // Without a free file descriptor there are no streams. The listeners above must exist by then.
+    for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', take);
+  });
+}

@@ -1,0 +1,116 @@
+// Needs root, to limit processes and to start them as another user.
+import assert from 'node:assert/strict';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
+import { TestLog } from '#store/testing/helpers.ts';
+import { assignmentOf, configOf } from '#agent/testing/testbed.ts';
+import { createProcessEngine } from './engine.ts';
+import { ServiceUsers } from './service-users.ts';
+import { createProcessStarter } from './supervisor.ts';
+
+test('limits and user apply from the first instruction', async (t) => {
+  const dataDir = await ownDirectory('run', 'process');
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const script = 'id -u; x=$(head -c 200000000 /dev/zero | tr "\\0" a); echo "${#x}"';
+  const limits = { memoryBytes: 32 * 2 ** 20, cpuMillicores: 500, uid: 65_534, gid: 65_534 };
+  await starter.start({ name: 'limited', command: '/bin/sh', args: ['-c', script], env: {}, ...limits });
+  const exited = await waitFor('the limit to strike', async () =>
+    (await starter.list()).find((process) => process.name === 'limited' && process.state === 'exited'),
+  );
+  assert.equal(exited.oomKilled, true);
+  const log = readFileSync(join(dataDir, 'processes', 'limited.log'), 'utf8');
+  assert.match(log, /^65534\n/);
+  assert.doesNotMatch(log, /200000000/);
+  await starter.remove('limited');
+});
+
+test('each service runs as a user of its own, and can read neither files of another service nor those of the agent', async (t) => {
+  const dataDir = await ownDirectory('run', 'users');
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const files = createStateFiles(diskFiles, new TestLog(), Date.now);
+  const path = join(dataDir, 'state/users.json');
+  const assignments = ['one', 'two'].map((service) => assignmentOf(service, { service, run: { driver: 'process', command: ['/app'] } }));
+  const choose = () => new ServiceUsers({ config: configOf('node-1'), files, path, uid: 0 }).choose(assignments);
+  const users = await choose();
+  assert.deepEqual(await choose(), users, 'the next agent chooses the same users');
+  const engine = createProcessEngine({
+    clusterId: 'demo',
+    nodeId: 'node-1',
+    dataDir,
+    files,
+    starter: createProcessStarter({ dataDir, files }),
+  });
+  const shared = join(dataDir, 'shared');
+  mkdirSync(shared);
+  chmodSync(shared, 0o777);
+  const script = `id -u; id -G; pwd; umask 077; echo "a secret" >${shared}/$0; cat ${path} ${shared}/*; echo the end >>/dev/stdout`;
+  for (const service of ['one', 'two']) {
+    const user = users?.get(service) ?? '';
+    const labels = { cluster: 'demo', node: 'node-1', service, instance: service, revision: 'r' };
+    const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false };
+    const command = ['/bin/sh', '-c', script, service];
+    await engine.start(
+      await engine.create({ labels, command, user, env: {}, secretFiles: [], volumes: [], stopSignal: 'SIGTERM', sandbox }),
+    );
+    const unit = await waitFor('its end', async () =>
+      (await engine.list()).find(({ labels: { instance }, state }) => instance === service && state === 'exited'),
+    );
+    const { text } = await engine.output(unit.id);
+    assert.equal(`${unit.uid}:${unit.uid}`, user);
+    assert.match(text, new RegExp(`^${unit.uid}\\n${unit.uid}\\n/\\n`));
+    assert.match(text, /users\.json: Permission denied/);
+    assert.equal(text.split('a secret').length, 2, 'only its own');
+    assert.match(text, /the end\n$/);
+    await engine.remove(unit.id);
+  }
+  assert.notEqual(users?.get('one'), users?.get('two'));
+});
+
+test('a health check runs as the user of the app and within its limits', async (t) => {
+  const dataDir = await ownDirectory('run', 'check');
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const limits = { memoryBytes: 32 * 2 ** 20, uid: 65_534, gid: 65_534 };
+  const spec = { name: 'checked', command: '/bin/sleep', args: ['600'], env: {}, ...limits };
+  const { pid } = await starter.start(spec);
+  try {
+    const result = await starter.check(spec, ['/bin/sh', '-c', 'id -u; id -G; cat /proc/self/cgroup; exit 1'], patienceMs);
+    assert.equal(result?.output, `65534\n65534\n${readFileSync(`/proc/${pid}/cgroup`, 'utf8')}`);
+    const free = { ...spec, name: 'free' };
+    const { memoryBytes: _limit, ...unlimited } = free;
+    await starter.start(unlimited);
+    assert.equal((await starter.check(unlimited, ['/bin/sh', '-c', 'id -u; id -G; exit 1'], patienceMs))?.output, '65534\n65534\n');
+  } finally {
+    for (const name of ['checked', 'free']) {
+      await starter.stop(name, 'SIGKILL', 0);
+      await starter.remove(name);
+    }
+  }
+});
+
+test('the variables of an app with limits run no code as root', async (t) => {
+  const dataDir = await ownDirectory('run', 'variables');
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const traces = join(dataDir, 'traces');
+  mkdirSync(traces);
+  chmodSync(traces, 0o777);
+  // The loader of each program with these variables writes a file, as the user of the program. LD_PRELOAD would load any code there.
+  const env = { LD_DEBUG: 'files', LD_DEBUG_OUTPUT: join(traces, 'program') };
+  const spec = { name: 'traced', command: '/bin/sleep', args: ['600'], env, memoryBytes: 64 * 2 ** 20, uid: 65_534, gid: 65_534 };
+  await starter.start(spec);
+  try {
+    assert.equal(await starter.check(spec, ['/bin/true'], patienceMs), undefined);
+    const owners = readdirSync(traces).map((file) => statSync(join(traces, file)).uid);
+    assert.deepEqual(owners, [65_534, 65_534]);
+  } finally {
+    await starter.stop('traced', 'SIGKILL', 0);
+    await starter.remove('traced');
+  }
+});

@@ -1,0 +1,276 @@
+// The process driver: the Engine port for detached processes.
+// Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
+// process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Processes are not isolated:
+// fields that only containers support are refused, not ignored.
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import { appProcessPrefix } from '#model/unit-names.ts';
+import type {
+  Engine,
+  ObservedProcess,
+  Output,
+  ProcessSpec,
+  ProcessStarter,
+  Unit,
+  UnitLabels,
+  UnitNetwork,
+  UnitSpec,
+} from '#platform/ports.ts';
+import type { CheckFailure } from '#plan/shared/unit.ts';
+import { checkPrivateFile, readEnvFile } from './env-file.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import { resolveUser } from './users.ts';
+
+export interface ProcessEngineOptions {
+  clusterId: string;
+  nodeId: string;
+  /** Created units are saved in `{dataDir}/units`. */
+  dataDir: string;
+  starter: ProcessStarter;
+  files: StateFiles;
+  /** Default: binds the port. Fails with `port_taken`. */
+  checkPort?: (publish: { addr: string; port: number }) => Promise<void>;
+}
+
+/** The id of a unit that has no process yet. */
+const createdPrefix = 'created:';
+const removeTimeoutS = 10;
+
+export function createProcessEngine(options: ProcessEngineOptions): Engine {
+  return new ProcessEngine(options);
+}
+
+interface Stored {
+  labels: UnitLabels;
+  /** Undefined if its file is lost. */
+  spec: UnitSpec | undefined;
+  process: ObservedProcess | undefined;
+}
+
+class ProcessEngine implements Engine {
+  readonly driver = 'process';
+  readonly #options: ProcessEngineOptions;
+  readonly #starter: ProcessStarter;
+  readonly #files: StateFiles;
+  /** Errors of failed starts, by instance. */
+  readonly #errors = new Map<string, string>();
+
+  constructor(options: ProcessEngineOptions) {
+    this.#options = options;
+    this.#starter = options.starter;
+    this.#files = options.files;
+  }
+
+  /** If limits can't be set, processes with limits do not start, and their instances report it. */
+  info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
+    return Promise.resolve({ version: process.version, liveRestore: true, missingLimits: [] });
+  }
+
+  async list(): Promise<Unit[]> {
+    return (await this.#stored()).map((stored) => this.#unit(stored));
+  }
+
+  /** Processes have no images. If the program is missing, the start fails. */
+  ensureImage(image: string): Promise<{ digest: string }> {
+    return Promise.resolve({ digest: image });
+  }
+
+  async create(spec: UnitSpec): Promise<string> {
+    refuseUnsupported(spec);
+    const { instance, cluster, node } = spec.labels;
+    const { clusterId, nodeId } = this.#options;
+    if (cluster !== clusterId || node !== nodeId) {
+      throw new PhotonError('internal', `unit of ${cluster}/${node} given to the engine of ${clusterId}/${nodeId}`);
+    }
+    const standing = (await this.#stored()).find((stored) => stored.labels.instance === instance);
+    if (standing) return idOf(standing);
+    await this.#files.write(this.#file(instance), JSON.stringify(spec), 0o600);
+    return `${createdPrefix}${instance}`;
+  }
+
+  async start(id: string): Promise<void> {
+    const found = await this.#find(id);
+    if (!found) throw new PhotonError('process_failed', `could not start unit ${id}: it no longer exists`);
+    if (found.process?.state === 'running') return;
+    const { spec } = found;
+    const { instance } = found.labels;
+    try {
+      if (!spec)
+        throw new PhotonError('unit_broken', 'could not start the process: the file with its command is missing', {
+          where: this.#file(instance),
+        });
+      for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkPortFree)(port);
+      const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
+      for (const file of spec.secretFiles) await checkPrivateFile(file.source, 'secret_files');
+      await this.#starter.start(await processSpec(spec), secretEnv);
+      this.#errors.delete(instance);
+    } catch (error) {
+      this.#errors.set(instance, asPhotonError(error).explain());
+      throw error;
+    }
+  }
+
+  async stop(id: string, signal: string, timeoutS: number): Promise<void> {
+    const found = await this.#find(id);
+    if (found?.process) await this.#starter.stop(found.process.name, signal, timeoutS);
+  }
+
+  async remove(id: string): Promise<void> {
+    const found = await this.#find(id);
+    if (!found) return;
+    if (found.process) {
+      if (found.process.state === 'running') await this.#starter.stop(found.process.name, 'SIGTERM', removeTimeoutS);
+      await this.#starter.remove(found.process.name);
+    }
+    this.#errors.delete(found.labels.instance);
+    await this.#files.remove(this.#file(found.labels.instance));
+  }
+
+  async output(id: string): Promise<Output> {
+    const found = await this.#find(id);
+    return found?.process ? this.#starter.output(found.process.name) : { text: '', cut: false };
+  }
+
+  async check(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined> {
+    const spec = await this.#files.readAs(this.#file(instance), parseUnit);
+    if (!spec)
+      throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', { where: this.#file(instance) });
+    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
+    return this.#starter.check(await processSpec(spec), command, timeoutMs, secretEnv);
+  }
+
+  ensureNetwork(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
+  networks(): Promise<UnitNetwork[]> {
+    return Promise.resolve([]);
+  }
+
+  removeNetwork(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  subscribe(onChange: (instance?: string) => void): { cancel(): void } {
+    return this.#starter.subscribe((name) => {
+      if (name.startsWith(appProcessPrefix)) onChange(name.slice(appProcessPrefix.length));
+    });
+  }
+
+  #file(instance: string): string {
+    return join(this.#options.dataDir, 'units', `${instance}.json`);
+  }
+
+  async #stored(): Promise<Stored[]> {
+    const { clusterId, nodeId, dataDir } = this.#options;
+    const processes = new Map((await this.#starter.list()).map((process) => [process.name, process]));
+    const found: Stored[] = [];
+    for (const file of (await this.#files.list(join(dataDir, 'units'))).filter((name) => name.endsWith('.json')).sort()) {
+      const spec = await this.#files.readAs(join(dataDir, 'units', file), parseUnit);
+      if (!spec) continue;
+      const name = appProcessPrefix + spec.labels.instance;
+      found.push({ labels: spec.labels, spec, process: processes.get(name) });
+      processes.delete(name);
+    }
+    for (const process of processes.values()) {
+      const labels = process.name.startsWith(appProcessPrefix) ? asLabels(process.spec.labels) : undefined;
+      if (labels) found.push({ labels, spec: undefined, process });
+    }
+    return found.filter(({ labels }) => labels.cluster === clusterId && labels.node === nodeId);
+  }
+
+  /** Accepts the id from `create`, and the id that the unit has since its start. */
+  async #find(id: string): Promise<Stored | undefined> {
+    return (await this.#stored()).find((stored) => idOf(stored) === id || `${createdPrefix}${stored.labels.instance}` === id);
+  }
+
+  #unit(stored: Stored): Unit {
+    const { labels, process } = stored;
+    const error = this.#errors.get(labels.instance);
+    if (!process) return { id: idOf(stored), labels, state: 'created', ...(error === undefined ? {} : { error }) };
+    const { state, startedAt, endedAt, exitCode, oomKilled, pid, spec } = process;
+    return {
+      id: idOf(stored),
+      labels,
+      state,
+      startedAt,
+      ...(spec.uid === undefined ? {} : { uid: spec.uid }),
+      ...(state === 'running' ? { pid } : { oomKilled: oomKilled ?? false }),
+      ...(endedAt === undefined ? {} : { endedAt }),
+      ...(exitCode === undefined ? {} : { exitCode }),
+      ...(error === undefined ? {} : { error }),
+    };
+  }
+}
+
+function idOf(stored: Stored): string {
+  const { process, labels } = stored;
+  return process ? `${process.pid}:${process.startTime}` : `${createdPrefix}${labels.instance}`;
+}
+
+function asLabels(labels: Partial<UnitLabels> | undefined): UnitLabels | undefined {
+  const { cluster, node, service, instance, revision } = labels ?? {};
+  if (cluster === undefined || node === undefined || service === undefined || instance === undefined) return undefined;
+  return { cluster, node, service, instance, revision: revision ?? '' };
+}
+
+function parseUnit(text: string): UnitSpec | undefined {
+  const spec = JSON.parse(text) as Partial<UnitSpec> | null;
+  return asLabels(spec?.labels) && spec?.env && spec.sandbox ? (spec as UnitSpec) : undefined;
+}
+
+function refuseUnsupported(spec: UnitSpec): void {
+  const refuse = (field: string, why: string): never => {
+    throw new PhotonError('process_failed', `${field}: ${why}`, {
+      where: `instance ${spec.labels.instance}`,
+      next: 'Correct it, or run the service with the driver docker',
+    });
+  };
+  if (!spec.command?.length) refuse('run.command', 'a process needs a command');
+  if (spec.sandbox.readOnlyRoot) refuse('run.sandbox.read_only_root', "a process uses the node's root file system");
+  if (spec.sandbox.capAdd.length > 0) refuse('run.sandbox.cap_add', 'only containers get capabilities');
+  for (const { source, target } of [...spec.volumes, ...spec.secretFiles]) {
+    if (source !== target)
+      refuse(`${source} at ${target}`, 'a process uses the files of its node directly, so source and target must be the same path');
+  }
+}
+
+async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
+  const [command = '', ...rest] = spec.command ?? [];
+  return {
+    name: appProcessPrefix + spec.labels.instance,
+    command,
+    args: [...rest, ...(spec.args ?? [])],
+    env: { ...spec.env, ...(spec.publish ? { PORT: String(spec.publish.port) } : {}) },
+    labels: { ...spec.labels },
+    ...(spec.once ? { keepExit: true } : {}),
+    // The agent may have been started in a directory that this user can't read.
+    ...(spec.user === undefined ? {} : { cwd: '/', ...(await resolveUser(spec.user)) }),
+    ...(spec.cpuMillicores === undefined ? {} : { cpuMillicores: spec.cpuMillicores }),
+    ...(spec.memoryBytes === undefined ? {} : { memoryBytes: spec.memoryBytes }),
+  };
+}
+
+/** Binds the port for a moment: an app without its port would report that only in its own log. */
+async function checkPortFree({ addr, port }: { addr: string; port: number }): Promise<void> {
+  const server = createServer();
+  try {
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject);
+      server.listen({ host: addr, port, exclusive: true }, resolve);
+    });
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'EADDRINUSE') {
+      throw new PhotonError('port_taken', `${addr}:${port} is in use by another process`, {
+        facts: { address: `${addr}:${port}`, port },
+        next: nextStep('port_taken', {}, { port }),
+      });
+    }
+    throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${message}`, { cause: error });
+  } finally {
+    await new Promise<void>((resolve) => server.close(() => resolve()));
+  }
+}

@@ -1,0 +1,280 @@
+// The output of processes, in files with a size limit, and the times of its lines.
+// Guarantees: a position counts all bytes since the first one, also after a file was shortened. Readers get all lines in order, and learn
+// where lines are missing. A reader that is slow, or has stopped reading, affects neither the process nor other readers.
+// The caller must: call `look` about once a second while a process runs, and `forget` when its files are removed.
+import { statSync, truncateSync } from 'node:fs';
+import { appendFile, copyFile, type FileHandle, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
+import type { Clock } from '#platform/ports.ts';
+import { timestamp } from '#model/time.ts';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
+import { LineSplitter, type SplitLine } from '#plan/logs/lines.ts';
+
+const mostBytes = 16 * 2 ** 20;
+const chunkBytes = 65_536;
+/** How often a reader looks for new output. */
+const readEveryMs = 200;
+/** Of the file with the times; beyond it, every second time is dropped. */
+const mostTimesBytes = 262_144;
+/** A process that writes faster than its output is copied loses some of it. */
+const mostCopies = 1000;
+const newline = 0x0a;
+
+/** Up to this position, the output was written by this time. */
+type Mark = readonly [end: number, ms: number];
+
+/** Readers keep it while files are shortened. */
+interface Extent {
+  /** Positions of the first byte of the previous and of the current file. */
+  former: number;
+  from: number;
+  timesBytes: number;
+  /** Size and time of the current file at the last look. */
+  seen: string;
+}
+
+interface Start {
+  at: number;
+  /** The first byte belongs to an earlier line. */
+  skips: boolean;
+}
+
+interface Chunk {
+  bytes: Buffer;
+  at: number;
+}
+
+export class LogFiles {
+  readonly #dir: string;
+  readonly #clock: Clock;
+  readonly #turns = new KeyedMutex();
+  readonly #extents = new Map<string, Extent>();
+
+  constructor(dir: string, clock: Clock) {
+    this.#dir = dir;
+    this.#clock = clock;
+  }
+
+  /** Notes when the last output was written, and shortens a file that is too long. */
+  look(name: string): Promise<void> {
+    return this.#turns.take(name, async () => {
+      const found = statSync(this.#path(name, 'log'), { throwIfNoEntry: false });
+      if (!found) return;
+      const extent = await this.#extent(name);
+      const seen = `${found.size} ${found.mtimeMs}`;
+      if (extent.seen === seen) return;
+      extent.seen = seen;
+      const mark = `${extent.from + found.size} ${Math.round(found.mtimeMs)}\n`;
+      if (extent.timesBytes === 0) await this.#writeTimes(name, extent, []);
+      await appendFile(this.#path(name, 'times'), mark);
+      extent.timesBytes += mark.length;
+      if (found.size > mostBytes) await this.#shorten(name, extent);
+      else if (extent.timesBytes > mostTimesBytes)
+        await this.#writeTimes(
+          name,
+          extent,
+          (await this.#marks(name)).filter((_, at) => at % 2 === 1),
+        );
+    });
+  }
+
+  /** Names of all processes with output. */
+  async names(): Promise<string[]> {
+    const files = await readdir(this.#dir).catch(() => []);
+    return files.filter((file) => file.endsWith('.log')).map((file) => file.slice(0, -'.log'.length));
+  }
+
+  forget(name: string): void {
+    this.#extents.delete(name);
+  }
+
+  /** Undefined if there is no output. Ends after the current output, or with `follow` when the file is removed. */
+  async read(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
+    const file = await open(this.#path(name, 'log'), 'r').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return undefined;
+      throw error;
+    });
+    return file && this.#items({ name, file, extent: await this.#turns.take(name, () => this.#extent(name)) }, query, signal);
+  }
+
+  async *#items(source: Source, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    const { file, name } = source;
+    try {
+      const { ino, size } = await file.stat();
+      const now = source.extent.from + size;
+      // A process may write faster than its output is read.
+      const last = query.follow ? Number.POSITIVE_INFINITY : now;
+      const marks = await this.#turns.take(name, () => this.#marks(name));
+      const start = await this.#begin(source, marks, query, { ino: `${ino}`, now });
+      let { at } = start;
+      let splitter = new LineSplitter(at, start.skips);
+      const itemsOf = (lines: readonly SplitLine[], writtenMs: number): LogItem[] =>
+        lines.flatMap(({ end, ...line }) => {
+          while (marks[0] && marks[0][0] < end) marks.shift();
+          const ms = marks[0]?.[1] ?? writtenMs;
+          return ms < (query.sinceMs ?? 0) ? [] : [{ time: timestamp(ms), ...line, at: `${ino}-${end}` }];
+        });
+      for (let isLive = false; !signal.aborted; ) {
+        // Asked first: a removed file gets no more output.
+        const isRemoved = await this.#isRemoved(name, ino);
+        const chunk = await this.#chunk(source, at);
+        if (chunk.at > at) {
+          yield [{ dropped: true }];
+          splitter = new LineSplitter(chunk.at, true);
+        }
+        const bytes = chunk.bytes.subarray(0, Math.max(0, last - chunk.at));
+        at = chunk.at + bytes.length;
+        const isEnd = bytes.length === 0 && (!query.follow || isRemoved);
+        const items = itemsOf(isEnd ? splitter.end() : splitter.push(bytes), Math.round((await file.stat()).mtimeMs));
+        if (items.length > 0) yield items;
+        if (isEnd) return;
+        if (bytes.length > 0) continue;
+        if (!isLive) yield [{ live: true }];
+        isLive = true;
+        await this.#clock.sleep(readEveryMs, signal).catch(() => undefined);
+      }
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Begins one byte before the first line: if that is a newline, the line is whole. */
+  async #begin(
+    source: Source,
+    marks: readonly Mark[],
+    { after, sinceMs, tail }: LogQuery,
+    { ino, now }: { ino: string; now: number },
+  ): Promise<Start> {
+    const { extent } = source;
+    const [known, position] = (after ?? '').split('-');
+    if (known === ino && Number(position) > 0) return { at: Number(position) - 1, skips: true };
+    const before = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.former);
+    const first = before ? { at: before[0] - 1, skips: true } : { at: extent.former, skips: extent.former > 0 };
+    if (tail === undefined) return first;
+    let left = tail + 1;
+    for (let at = now; at > first.at; ) {
+      const start = Math.max(first.at, at - chunkBytes, at > extent.from ? extent.from : 0);
+      const part = (await this.#chunk(source, start)).bytes.subarray(0, at - start);
+      // The last line has no newline yet.
+      if (at === now && part.at(-1) !== newline) left = Math.max(1, tail);
+      for (let to = part.length; to > 0; ) {
+        to = part.lastIndexOf(newline, to - 1);
+        if (to >= 0 && --left === 0) return { at: start + to, skips: true };
+      }
+      at = start;
+    }
+    return first;
+  }
+
+  /** The next bytes from a position on, or from the first later one that still exists. */
+  #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
+    return this.#turns.take(name, async () => {
+      const { former, from } = extent;
+      const read = async (one: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
+        const { buffer, bytesRead } = await one.read({ buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)), position: at - start });
+        return { bytes: buffer.subarray(0, bytesRead), at };
+      };
+      if (position >= from) return read(file, from, position);
+      const previous = await open(this.#path(name, 'log.1'), 'r').catch(() => undefined);
+      if (!previous) return read(file, from, from);
+      try {
+        const at = Math.max(former, position);
+        return await read(previous, former, at, from - at);
+      } finally {
+        await previous.close();
+      }
+    });
+  }
+
+  async #isRemoved(name: string, ino: number): Promise<boolean> {
+    const found = await stat(this.#path(name, 'log')).catch(() => undefined);
+    return found?.ino !== ino;
+  }
+
+  /** The process keeps its file open, so it can't be renamed: copies and empties it. */
+  async #shorten(name: string, extent: Extent): Promise<void> {
+    const [path, previous] = [this.#path(name, 'log'), this.#path(name, 'log.1')];
+    let size: number;
+    try {
+      await copyFile(path, previous);
+      size = await moveRest(path, previous);
+      extent.former = extent.from;
+    } catch {
+      // Without space for a copy, delete the old one: free space matters more.
+      await rm(previous, { force: true });
+      ({ size } = statSync(path));
+      truncateSync(path);
+      extent.former = extent.from + size;
+    }
+    extent.from += size;
+    await this.#writeTimes(name, extent, await this.#marks(name));
+  }
+
+  async #extent(name: string): Promise<Extent> {
+    const known = this.#extents.get(name);
+    if (known) return known;
+    const text = await this.#readTimes(name);
+    const [former, from] = (text.split('\n', 1)[0] ?? '').split(' ').map(Number);
+    const isKnown = text !== '' && Number.isSafeInteger(former) && Number.isSafeInteger(from);
+    // An earlier version of the agent kept no times.
+    const first = isKnown ? 0 : (statSync(this.#path(name, 'log.1'), { throwIfNoEntry: false })?.size ?? 0);
+    const extent = {
+      former: isKnown ? (former ?? 0) : 0,
+      from: isKnown ? (from ?? 0) : first,
+      timesBytes: isKnown ? text.length : 0,
+      seen: '',
+    };
+    this.#extents.set(name, extent);
+    return extent;
+  }
+
+  async #marks(name: string): Promise<Mark[]> {
+    const [, ...lines] = (await this.#readTimes(name)).split('\n');
+    return lines.flatMap((line) => {
+      const [end, ms] = line.split(' ').map(Number);
+      return line !== '' && Number.isSafeInteger(end) && Number.isSafeInteger(ms) ? [[end ?? 0, ms ?? 0] as const] : [];
+    });
+  }
+
+  #readTimes(name: string): Promise<string> {
+    return readFile(this.#path(name, 'times'), 'utf8').catch(() => '');
+  }
+
+  async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
+    const { former, from } = extent;
+    const text = [[former, from], ...marks.filter(([end]) => end > former)].map((one) => `${one.join(' ')}\n`).join('');
+    const path = this.#path(name, 'times');
+    await writeFile(`${path}.tmp`, text, { mode: 0o600 });
+    await rename(`${path}.tmp`, path);
+    extent.timesBytes = text.length;
+  }
+
+  #path(name: string, ending: string): string {
+    return join(this.#dir, `${name}.${ending}`);
+  }
+}
+
+interface Source {
+  name: string;
+  file: FileHandle;
+  extent: Extent;
+}
+
+/** Copies what was written since the last copy, and empties the file. Returns the number of all copied bytes. */
+async function moveRest(path: string, previous: string): Promise<number> {
+  const [from, to] = [await open(path, 'r'), await open(previous, 'a')];
+  try {
+    for (let copies = 0; ; copies++) {
+      const { size } = await to.stat();
+      if (statSync(path).size <= size || copies === mostCopies) {
+        truncateSync(path);
+        return size;
+      }
+      const { buffer, bytesRead } = await from.read({ buffer: Buffer.allocUnsafe(chunkBytes), position: size });
+      await to.write(buffer.subarray(0, bytesRead));
+    }
+  } finally {
+    await Promise.all([from.close(), to.close()]);
+  }
+}

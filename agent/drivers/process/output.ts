@@ -1,0 +1,57 @@
+// Reads the last output of an app, as text for a record.
+// Guarantees: at most 64 KiB, and whole lines if possible. Invalid UTF-8 is replaced.
+import { open } from 'node:fs/promises';
+import type { Output } from '#platform/ports.ts';
+
+export const outputBytes = 65_536;
+
+/** `earlier`: the app wrote more before these bytes. */
+export function outputOf(bytes: Buffer, earlier: boolean): Output {
+  const cut = earlier || bytes.length > outputBytes;
+  let from = Math.max(0, bytes.length - outputBytes);
+  const newline = cut ? bytes.indexOf(0x0a, from) : -1;
+  if (newline >= 0 && newline < bytes.length - 1) from = newline + 1;
+  // The replacement of a split character is longer than the character.
+  let text = bytes.toString('utf8', from);
+  if (text.length > outputBytes) text = text.slice(-outputBytes);
+  return { text, cut };
+}
+
+/** The end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`. */
+export async function outputOfFile(path: string, rotated: string): Promise<Output> {
+  const last = await endOf(path);
+  if (last.cut) return outputOf(last.bytes, true);
+  const before = await endOf(rotated);
+  return outputOf(Buffer.concat([before.bytes, last.bytes]), before.cut);
+}
+
+async function endOf(path: string): Promise<{ bytes: Buffer; cut: boolean }> {
+  let file;
+  try {
+    file = await open(path, 'r');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { bytes: Buffer.alloc(0), cut: false };
+    throw error;
+  }
+  try {
+    const { size } = await file.stat();
+    const from = Math.max(0, size - outputBytes);
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(size - from), position: from });
+    return { bytes: buffer.subarray(0, bytesRead), cut: from > 0 };
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * Removes the heads from Docker's stream of a container without a terminal. Each piece has a head of 8 bytes; its last four are the length.
+ */
+export function withoutHeads(stream: Buffer): Buffer {
+  const pieces: Buffer[] = [];
+  for (let at = 0; at + 8 <= stream.length; ) {
+    const end = at + 8 + stream.readUInt32BE(at + 4);
+    pieces.push(stream.subarray(at + 8, Math.min(end, stream.length)));
+    at = end;
+  }
+  return Buffer.concat(pieces);
+}

@@ -1,0 +1,665 @@
+// Starts and stops detached processes, which continue without the agent. The next agent finds them again.
+// Guarantees:
+// - A process is identified by pid and start time within one boot, so a reused pid never gets a signal.
+// - Before the fork, the intent is saved with a token that the child has in its environment. A crash between the two leaves neither an
+//   orphan nor a second copy.
+// - Limits apply from the child's first instruction, or the process does not start. Output goes to a file with a size limit, which applies
+//   while there is a subscriber. The program gets no other open files of the agent.
+// - If a state file is damaged, the token finds the process again. A process that has exited counts as exited, never as not started.
+// - stop and remove end the whole family: the process group, the cgroup, and all processes with the token.
+// The caller must: run one agent per state directory, and cancel its subscriptions.
+import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  fchownSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { constants as osConstants } from 'node:os';
+import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
+import type { CheckFailure } from '#plan/shared/unit.ts';
+import { Cgroups, spawnIn } from './cgroups.ts';
+import { runCheck } from './check.ts';
+import { LogFiles } from './log-file.ts';
+import { outputOfFile } from './output.ts';
+import { asUser } from './users.ts';
+import { tryKill } from '#platform/system/exec.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import {
+  bootId,
+  isAlive,
+  type KernelProcess,
+  kernelProcess,
+  leavingTitle,
+  processesNaming,
+  processesWith,
+  startedAtMs,
+} from '#platform/system/procfs.ts';
+
+export interface ProcessStarterOptions {
+  /** State and log files are in `{dataDir}/processes`. */
+  dataDir: string;
+  files: StateFiles;
+  clock?: Clock;
+  /** The output of these processes, for readers. */
+  logs?: LogFiles;
+  /** Default /sys/fs/cgroup. */
+  cgroupRoot?: string;
+}
+
+interface Prepared {
+  intent: StateFile;
+  command: string;
+  /** `cgroup.procs` files, for `spawnIn`. */
+  groups: string[];
+  env: Record<string, string>;
+}
+
+/** The saved state of one process. Without a pid it is an intent. */
+interface StateFile {
+  name: string;
+  token: string;
+  spec: ProcessSpec;
+  boot: string;
+  pid?: number;
+  startTime?: string;
+  startedAt?: number;
+  endedAt?: number;
+  exitCode?: number;
+  oomKilled?: boolean;
+  /** The previous file was damaged, so `spec` is unknown. */
+  isRebuilt?: boolean;
+  /** The process that this one replaces or has replaced. It may still be finishing its work. */
+  former?: StateFile;
+}
+
+function parseState(text: string): StateFile | undefined {
+  const state = JSON.parse(text) as Partial<StateFile> | null;
+  return state?.name !== undefined && state.token !== undefined && state.spec && state.boot !== undefined
+    ? (state as StateFile)
+    : undefined;
+}
+
+const tokenVariable = 'PHOTONCLOUD_PROCESS';
+const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,199}$/;
+/** File name endings of the output of a process and its shell. */
+const outputs = ['log', 'log.1', 'times', 'exit'];
+const pollMs = 50;
+/** How often to check processes that this agent did not start. */
+const watchMs = 1_000;
+const killTimeoutMs = 10_000;
+const forgottenGraceMs = 5_000;
+const signalled = 128;
+const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+export interface LocalStarter extends ProcessStarter {
+  /**
+   * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would keep their ports.
+   * Returns their names.
+   */
+  endForgotten(): Promise<string[]>;
+  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
+  attach(spec: ProcessSpec): Promise<AttachedProcess>;
+}
+
+export interface AttachedProcess {
+  child: ChildProcessWithoutNullStreams;
+  /** Exit code. */
+  exited: Promise<number>;
+  /** Ends the process, and everything that it has started. The exit of the process does so too. */
+  end: () => Promise<void>;
+}
+
+export function createProcessStarter(options: ProcessStarterOptions): LocalStarter {
+  return new Starter(options);
+}
+
+class Starter implements LocalStarter {
+  readonly #dir: string;
+  readonly #files: StateFiles;
+  readonly #clock: Clock;
+  readonly #cgroups: Cgroups;
+  readonly #logs: LogFiles;
+  readonly #turns = new Map<string, Promise<unknown>>();
+  /** Tokens of this agent's own children until their exit event: the exit code arrives shortly after the exit. */
+  readonly #living = new Set<string>();
+  /** The last exit of this agent's own children, by name. It is known here before it is on disk. */
+  readonly #ends = new Map<string, { token: string; exitCode: number; endedAt: number; oomKilled: boolean }>();
+  readonly #subscribers = new Set<(name: string) => void>();
+  /** Processes that were running at the last check and did not ask for a replacement. */
+  #seen = new Set<string>();
+  #watch: Timer | undefined;
+
+  constructor(options: ProcessStarterOptions) {
+    this.#dir = join(options.dataDir, 'processes');
+    this.#files = options.files;
+    this.#clock = options.clock ?? systemClock;
+    this.#cgroups = new Cgroups(options.cgroupRoot);
+    this.#logs = options.logs ?? new LogFiles(this.#dir, this.#clock);
+  }
+
+  async endForgotten(): Promise<string[]> {
+    const tokens = new Map<string, string>();
+    for (const { process: found, token, name } of this.#forgotten()) {
+      tokens.set(token, name);
+      kill(found.pid, 'SIGTERM');
+    }
+    const until = this.#clock.monotonic() + forgottenGraceMs;
+    while (this.#forgotten().length > 0 && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
+    for (const [token, name] of tokens) await this.#endFamily({ name, token, boot: bootId() });
+    return [...tokens.values()].sort();
+  }
+
+  async attach(spec: ProcessSpec): Promise<AttachedProcess> {
+    const prepared = await this.#prepared(spec, {});
+    const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
+    let group = child.pid;
+    const end = async (): Promise<void> => {
+      // Only once, at the exit or before it: later, the id may belong to another process group.
+      if (group !== undefined) tryKill(-group);
+      group = undefined;
+      await this.#endFamily(prepared.intent);
+      this.#cgroups.remove(this.#group(spec.name));
+    };
+    const exited = new Promise<number>((resolve) => child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))));
+    try {
+      await born(child, prepared.command);
+    } catch (error) {
+      await end();
+      throw error;
+    }
+    // Otherwise its output would not end before that of its children.
+    void exited.then(end).catch(() => undefined);
+    return { child, exited, end };
+  }
+
+  #forgotten(): { process: KernelProcess; token: string; name: string }[] {
+    const dataDir = dirname(this.#dir);
+    return processesNaming(tokenVariable).flatMap(({ process: found, value: token }) => {
+      const file = token.slice(0, token.lastIndexOf('#'));
+      if (dirname(file) !== this.#dir || lstatSync(file, { throwIfNoEntry: false })) return [];
+      // In another container, the same path is a different directory.
+      const same = placeOf(`/proc/${found.pid}/root${dataDir}`) === placeOf(dataDir);
+      return same ? [{ process: found, token, name: basename(file, '.json') }] : [];
+    });
+  }
+
+  async list(): Promise<ObservedProcess[]> {
+    const names = (await this.#files.list(this.#dir))
+      .filter((file) => file.endsWith('.json'))
+      .map((file) => file.slice(0, -'.json'.length));
+    const found: ObservedProcess[] = [];
+    for (const name of names.sort()) {
+      const state = await this.#peek(name);
+      const observed = state && this.#observed(state);
+      if (observed) found.push(observed);
+    }
+    this.#seen = new Set(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map(({ name }) => name));
+    return found;
+  }
+
+  async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}): Promise<ObservedProcess> {
+    if (!namePattern.test(spec.name)) {
+      throw new PhotonError('process_failed', `${spec.name} is not a valid process name`, {
+        expected: 'letters, digits, "-", "_" and "."',
+      });
+    }
+    return this.#turn(spec.name, async () => {
+      const former = await this.#read(spec.name);
+      if (former) {
+        const observed = this.#observed(former);
+        if (observed?.state === 'running') return former.isRebuilt ? this.#adopt(former, spec) : observed;
+        // Processes left by the crash could still use the port.
+        await this.#endFamily(former);
+      }
+      return this.#launch(spec, secretEnv);
+    });
+  }
+
+  async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
+    return this.#turn(spec.name, async () => {
+      const former = await this.#read(spec.name);
+      if (!former || !this.#running(former))
+        throw new PhotonError('process_failed', `could not replace process ${spec.name}: it is not running`);
+      const { intent, command, env } = await this.#prepared(spec, {});
+      const { uid: _uid, gid: _gid, ...inheriting } = spec;
+      // Only root can change users: the successor of another user's process inherits that user.
+      const isRoot = statSync(`/proc/${former.pid}`).uid === 0;
+      const [file, ...args] = wrapped(isRoot ? spec : inheriting, command);
+      await this.#write({ ...intent, former: this.#withoutEnded(former) });
+      try {
+        await handOver({ command: file, args, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }) });
+      } catch (thrown) {
+        await this.#endFamily(intent);
+        await this.#write(former);
+        throw asPhotonError(thrown);
+      }
+      return this.#observedNow((await this.#read(spec.name)) ?? former);
+    });
+  }
+
+  #withoutEnded({ former, ...state }: StateFile): StateFile {
+    return former && processesWith(tokenVariable, former.token).length > 0 ? { ...state, former } : state;
+  }
+
+  async #adopt({ isRebuilt: _, ...former }: StateFile, spec: ProcessSpec): Promise<ObservedProcess> {
+    const state = { ...former, spec };
+    await this.#write(state);
+    return this.#observedNow(state);
+  }
+
+  async signal(name: string, signal: string): Promise<void> {
+    await this.#turn(name, async () => {
+      const state = await this.#read(name);
+      if (state?.pid === undefined || !this.#running(state))
+        throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
+      kill(state.pid, signal);
+    });
+  }
+
+  async check(
+    { args: _args, keepExit: _keepExit, ...spec }: ProcessSpec,
+    [program = '', ...args]: readonly string[],
+    timeoutMs: number,
+    secretEnv: Record<string, string> = {},
+  ): Promise<CheckFailure | undefined> {
+    const state = await this.#peek(spec.name);
+    if (!state || !this.#running(state)) return { output: 'the app does not run' };
+    // With the token, the check ends with the app.
+    const env = { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv, [tokenVariable]: state.token };
+    const groups = this.#cgroups.entrances(this.#group(spec.name));
+    const [command, ...rest] = wrapped({ ...spec, args }, executable(program, env.PATH));
+    return runCheck({ command, args: rest, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }), ...userAtOnce(spec) }, groups, timeoutMs);
+  }
+
+  async stop(name: string, signal: string, timeoutS: number): Promise<void> {
+    await this.#turn(name, async () => {
+      const state = await this.#read(name);
+      if (!state) return;
+      if (state.pid !== undefined && this.#running(state) && timeoutS > 0) {
+        kill(-state.pid, signal);
+        const until = this.#clock.monotonic() + timeoutS * 1000;
+        while (this.#running(state) && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
+        // A process of a previous agent has no exit event, and its children may have dropped the token.
+        tryKill(-state.pid);
+      }
+      await this.#endFamily(state);
+    });
+    this.#tell(name);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#turn(name, async () => {
+      const state = await this.#read(name);
+      if (!state) return;
+      if (this.#running(state))
+        throw new PhotonError('process_failed', `could not remove process ${name}: it is running`, { next: 'Stop it first' });
+      await this.#endFamily(state);
+      this.#cgroups.remove(this.#group(name));
+      await this.#files.remove(this.#file(name, 'json'));
+      this.#ends.delete(name);
+      await this.#makeWay(name);
+      for (const ending of outputs) rmSync(this.#file(name, ending), { force: true });
+      this.#logs.forget(name);
+    });
+    this.#tell(name);
+  }
+
+  output(name: string): Promise<Output> {
+    return outputOfFile(this.#file(name, 'log'), this.#file(name, 'log.1'));
+  }
+
+  subscribe(onChange: (name: string) => void): { cancel(): void } {
+    this.#subscribers.add(onChange);
+    this.#watch ??= this.#clock.after(watchMs, () => void this.#look());
+    return {
+      cancel: () => {
+        this.#subscribers.delete(onChange);
+        if (this.#subscribers.size > 0) return;
+        this.#watch?.cancel();
+        this.#watch = undefined;
+      },
+    };
+  }
+
+  /** The kernel reports an exit only to the parent, so other processes are checked regularly. */
+  async #look(): Promise<void> {
+    const before = this.#seen;
+    try {
+      await this.list();
+      for (const name of before) if (!this.#seen.has(name)) this.#tell(name);
+      for (const name of this.#seen) await this.#logs.look(name);
+    } catch {
+      // The disk is unreadable. The agent's next pass reports that.
+    }
+    if (this.#subscribers.size > 0) this.#watch = this.#clock.after(watchMs, () => void this.#look());
+  }
+
+  /** A directory or an unreadable file in the place of an output file would prevent the start. */
+  async #makeWay(name: string): Promise<void> {
+    for (const path of outputs.map((ending) => this.#file(name, ending))) {
+      try {
+        if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) await this.#files.setAside(path, 'a directory is in its place');
+      } catch (thrown) {
+        await this.#files.setAside(path, `it can't be read (${(thrown as NodeJS.ErrnoException).code})`);
+      }
+    }
+  }
+
+  #tell(name: string): void {
+    for (const tell of this.#subscribers) tell(name);
+  }
+
+  /** Runs one operation at a time per name. */
+  #turn<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const turn = (this.#turns.get(name) ?? Promise.resolve()).then(work, work);
+    const settled = turn.then(
+      () => undefined,
+      () => undefined,
+    );
+    this.#turns.set(name, settled);
+    void settled.then(() => {
+      if (this.#turns.get(name) === settled) this.#turns.delete(name);
+    });
+    return turn;
+  }
+
+  #file(name: string, ending: string): string {
+    return join(this.#dir, `${name}.${ending}`);
+  }
+
+  /** Process names are unique only within a state directory, but cgroups belong to the whole machine. */
+  #group(name: string): string {
+    return `${createHash('sha256').update(this.#dir).digest('hex').slice(0, 12)}-${name}`;
+  }
+
+  #write(state: StateFile): Promise<void> {
+    return this.#files.write(this.#file(state.name, 'json'), JSON.stringify(state), 0o600);
+  }
+
+  /**
+   * Reads the state without waiting for a running operation, such as a slow stop. While a replacement starts, it returns the previous
+   * process.
+   */
+  async #peek(name: string): Promise<StateFile | undefined> {
+    if (!this.#turns.has(name)) return this.#turn(name, () => this.#read(name));
+    const state = await this.#stored(name);
+    return state?.pid === undefined ? state?.former : state;
+  }
+
+  /**
+   * Reads the state and resolves an intent: either the token finds its process, or the process was never started and the previous one
+   * counts.
+   */
+  async #read(name: string): Promise<StateFile | undefined> {
+    const state = await this.#stored(name);
+    if (!state || state.pid !== undefined) return state;
+    const leader =
+      state.boot === bootId() ? processesWith(tokenVariable, state.token).find((found) => found.session === found.pid) : undefined;
+    if (!leader) {
+      if (state.former) await this.#write(state.former);
+      else await this.#files.remove(this.#file(name, 'json'));
+      return state.former;
+    }
+    const { pid, startTime } = leader;
+    const found = { ...state, pid, startTime, startedAt: startedAtMs(startTime) };
+    await this.#write(found);
+    return found;
+  }
+
+  async #stored(name: string): Promise<StateFile | undefined> {
+    return this.#files.readAs(this.#file(name, 'json'), parseState, async () => {
+      const state = this.#rebuilt(name);
+      await this.#write(state);
+      return state;
+    });
+  }
+
+  /** Rebuilds the state from the running process. Its spec is unknown until the next start. */
+  #rebuilt(name: string): StateFile {
+    const file = this.#file(name, 'json');
+    const family = processesNaming(tokenVariable).filter(({ value }) => value.startsWith(`${file}#`));
+    // A replaced process may still be running: the newest one counts.
+    const leader = family.findLast(({ process: found }) => found.session === found.pid);
+    const token = (leader ?? family[0])?.value ?? `${file}#`;
+    const keepExit = existsSync(this.#file(name, 'exit'));
+    const spec = { name, command: '', args: [], env: {}, ...(keepExit && { keepExit }) };
+    const state = { name, token, spec, boot: bootId(), isRebuilt: true };
+    // The name replaces the start time, so that ids stay unique.
+    if (!leader) return { ...state, pid: 0, startTime: name };
+    const { pid, startTime } = leader.process;
+    return { ...state, pid, startTime, startedAt: startedAtMs(startTime) };
+  }
+
+  #running({ token, pid, startTime, boot }: Omit<StateFile, 'spec'>): boolean {
+    if (pid === undefined || startTime === undefined) return false;
+    return this.#living.has(token) || (boot === bootId() && isAlive(pid, startTime));
+  }
+
+  #observed(state: StateFile): ObservedProcess | undefined {
+    const running = this.#running(state);
+    const end = this.#ends.get(state.name);
+    const seen = { ...state, ...(running ? {} : this.#writtenEnd(state)), ...(end?.token === state.token ? end : {}) };
+    const { name, pid, startTime, startedAt, endedAt, exitCode, oomKilled, spec } = seen;
+    if (pid === undefined || startTime === undefined) return undefined;
+    return {
+      name,
+      pid,
+      startTime,
+      state: running ? 'running' : 'exited',
+      ...(running && kernelProcess(pid)?.title.startsWith(leavingTitle) && { isLeaving: true }),
+      startedAt: startedAt ?? 0,
+      ...(running || endedAt === undefined ? {} : { endedAt }),
+      ...(running || exitCode === undefined ? {} : { exitCode }),
+      ...(running ? {} : { oomKilled: oomKilled ?? this.#cgroups.oomKilled(this.#group(name)) }),
+      spec,
+    };
+  }
+
+  #observedNow(state: StateFile): ObservedProcess {
+    const observed = this.#observed(state);
+    if (!observed) throw new PhotonError('internal', `process ${state.name} has no pid`);
+    return observed;
+  }
+
+  /** Reads the exit code that the shell wrote while the process had no parent. */
+  #writtenEnd({ name, exitCode, spec }: StateFile): { exitCode: number; endedAt: number } | undefined {
+    if (!spec.keepExit || exitCode !== undefined) return undefined;
+    const path = this.#file(name, 'exit');
+    try {
+      const found = /^(\d{1,3})\n$/.exec(readFileSync(path, 'utf8'));
+      return found ? { exitCode: Number(found[1]), endedAt: Math.round(statSync(path).mtimeMs) } : undefined;
+    } catch {
+      // The process was killed together with its shell: its exit code is unknown.
+      return undefined;
+    }
+  }
+
+  /** Prepares everything for a start, including limits. */
+  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<Prepared> {
+    const { name } = spec;
+    const env = { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv };
+    const command = executable(spec.command, env.PATH);
+    if (spec.cwd !== undefined && !existsSync(spec.cwd)) {
+      throw new PhotonError('process_failed', `the working directory of ${name} is missing`, { where: spec.cwd });
+    }
+    await this.#makeWay(name);
+    await this.#logs.look(name);
+    const groups = this.#cgroups.prepare(this.#group(name), spec);
+    // The path in the token identifies the state directory to other programs.
+    const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
+    return { intent: { name, token, spec, boot: bootId() }, command, groups, env: { ...env, [tokenVariable]: token } };
+  }
+
+  async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
+    const { name } = spec;
+    // A group left by a crash has an old count of killed processes.
+    this.#cgroups.remove(this.#group(name));
+    const prepared = await this.#prepared(spec, secretEnv);
+    const { command, intent } = prepared;
+    await this.#write(intent);
+    try {
+      const child = this.#fork(prepared);
+      const pid = await born(child, command);
+      const state = { ...intent, pid, startTime: kernelProcess(pid)?.startTime ?? '', startedAt: this.#clock.now() };
+      this.#onExit(child, state);
+      await this.#write(state);
+      this.#seen.add(name);
+      return this.#observedNow(state);
+    } catch (error) {
+      await this.#endFamily(intent);
+      await this.#files.remove(this.#file(name, 'json'));
+      throw asPhotonError(error);
+    }
+  }
+
+  #fork(prepared: Prepared): ChildProcess {
+    const { spec } = prepared.intent;
+    mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
+    const log = openSync(this.#file(spec.name, 'log'), 'a', 0o600);
+    const exit = spec.keepExit ? openSync(this.#file(spec.name, 'exit'), 'w', 0o600) : undefined;
+    try {
+      // Programs that open /dev/stdout again need the permission.
+      if (spec.uid !== undefined && spec.gid !== undefined) fchownSync(log, spec.uid, spec.gid);
+      const child = fork(prepared, exit === undefined ? ['ignore', log, log] : ['ignore', log, log, exit]);
+      child.unref();
+      return child;
+    } finally {
+      closeSync(log);
+      if (exit !== undefined) closeSync(exit);
+    }
+  }
+
+  /** Saves the exit code for the next agent: only the parent receives it. */
+  #onExit(child: ChildProcess, state: StateFile): void {
+    const ended = (code: number | null, signal: NodeJS.Signals | null): void => {
+      const { name, pid, token } = state;
+      // Later, the id may belong to another process group.
+      if (pid !== undefined) tryKill(-pid);
+      const end = {
+        exitCode: exitCodeOf(code, signal),
+        endedAt: this.#clock.now(),
+        oomKilled: this.#cgroups.oomKilled(this.#group(name)),
+      };
+      this.#ends.set(name, { token, ...end });
+      this.#living.delete(token);
+      const record = this.#turn(name, async () => {
+        const current = await this.#read(name);
+        if (current?.token === token) await this.#write({ ...current, ...end });
+      });
+      record.then(
+        () => this.#tell(name),
+        () => this.#tell(name),
+      );
+    };
+    this.#living.add(state.token);
+    // Otherwise the process would count as running forever, and never start again.
+    const forget = (): void => void this.#living.delete(state.token);
+    child.once('exit', contain('process', { destroy: forget }, ended));
+  }
+
+  /** Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left. */
+  async #endFamily(state: Omit<StateFile, 'spec'>): Promise<void> {
+    if (state.boot !== bootId()) return;
+    const until = this.#clock.monotonic() + killTimeoutMs;
+    for (;;) {
+      if (state.pid !== undefined && this.#running(state)) kill(-state.pid, 'SIGKILL');
+      const left = [
+        ...processesWith(tokenVariable, state.token).map((found) => found.pid),
+        ...this.#cgroups.members(this.#group(state.name)),
+      ];
+      for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
+      if (left.length === 0 && !this.#running(state)) return state.former && this.#endFamily(state.former);
+      if (this.#clock.monotonic() >= until)
+        throw new PhotonError('process_failed', `process ${state.name} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
+      await this.#clock.sleep(pollMs);
+    }
+  }
+}
+
+/** The absolute path of an executable program. */
+function executable(command: string, path: string): string {
+  const places = isAbsolute(command) ? [command] : command.includes('/') ? [] : path.split(delimiter).map((dir) => join(dir, command));
+  for (const place of places) {
+    try {
+      accessSync(place, constants.X_OK);
+      if (statSync(place).isFile()) return place;
+    } catch {
+      // Try the next place.
+    }
+  }
+  throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
+    facts: { command },
+    expected: 'an absolute path, or a name in the PATH',
+    next: isAbsolute(command) ? 'Install it, or correct run.command' : `Install it, or use its absolute path; the agent searched ${path}`,
+  });
+}
+
+/**
+ * A shell that waits for the program and writes its exit code to an open file. It ignores the stop signals, which go to the whole group. If
+ * it is killed too, it writes nothing.
+ */
+const keepExit = 'trap : HUP INT QUIT TERM USR1 USR2; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"';
+
+/** The user of the process from its start; none if the command line changes the user, after a step that needs root. */
+function userAtOnce({ bindsLowPorts, gid, uid }: Pick<ProcessSpec, 'bindsLowPorts' | 'gid' | 'uid'>): { uid?: number; gid?: number } {
+  return bindsLowPorts ? {} : { ...(uid !== undefined && { uid }), ...(gid !== undefined && { gid }) };
+}
+
+/** The command line. */
+function wrapped(spec: ProcessSpec, command: string): [string, ...string[]] {
+  const own: [string, ...string[]] = spec.keepExit ? ['/bin/sh', '-c', keepExit, 'sh', command, ...spec.args] : [command, ...spec.args];
+  const isDropped = (spec.uid !== undefined || spec.gid !== undefined) && spec.bindsLowPorts;
+  return isDropped ? [executable('setpriv', defaultPath), ...asUser(spec), ...own] : own;
+}
+
+function fork({ command, env, groups, intent: { spec } }: Prepared, stdio: ('ignore' | 'pipe' | number)[]): ChildProcess {
+  const options = { detached: true, stdio, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }), ...userAtOnce(spec) };
+  return spawnIn(groups, wrapped(spec, command), options);
+}
+
+/** Resolves with the pid, or rejects if the start failed. */
+function born(child: ChildProcess, command: string): Promise<number> {
+  return new Promise((resolve, reject) => {
+    child.once('error', (error) =>
+      reject(new PhotonError('process_failed', `could not start ${command}: ${error.message}`, { cause: error })),
+    );
+    if (child.pid !== undefined) resolve(child.pid);
+  });
+}
+
+/** Identifies a directory independently of its path; undefined if it does not exist. */
+function placeOf(path: string): string | undefined {
+  try {
+    const { dev, ino } = statSync(path);
+    return `${dev}:${ino}`;
+  } catch {
+    return undefined;
+  }
+}
+
+function kill(pid: number, signal: string): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ESRCH') return;
+    throw new PhotonError('process_failed', `could not send ${signal} to process ${pid}: ${message}`, { cause: error });
+  }
+}
+
+function exitCodeOf(code: number | null, signal: NodeJS.Signals | null): number {
+  return code ?? signalled + (signal === null ? 0 : (osConstants.signals[signal] ?? 0));
+}

@@ -1,0 +1,261 @@
+// Requests to the API of an agent.
+// Guarantees: sends nothing to a server without the node's own certificate. Checks everything that it receives, and limits its size: a
+// compromised node can send anything.
+import { type IncomingMessage, type OutgoingHttpHeaders, request as httpRequest } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { connect, type TLSSocket } from 'node:tls';
+import { WebSocket } from 'ws';
+import { endSilent } from '#platform/net/end-silent.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { timeoutError } from '#platform/time/deadline.ts';
+import { PhotonError } from '#model/errors.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { presentedLeaf } from '#pki/verify.ts';
+import { type NodeLoad, parseNodeLoad } from '#plan/usage/usage.ts';
+import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';
+import { type GoneInstance, type LogItem, plainText } from './agent-protocol.ts';
+
+export interface AgentServer {
+  /** For messages. */
+  name: string;
+  host: string;
+  port: number;
+  /** Fingerprints of the node's valid certificates; for a controller, the root that must have issued its certificate. */
+  certificates: readonly string[] | { rootPem: string };
+}
+
+const answerMs = 10_000;
+const longestItem = 1_000_000;
+
+/** What is needed to read from an agent. */
+export interface AgentRequest {
+  server: AgentServer;
+  own: { certPem: string; keyPem: string };
+  /** Default: GET. */
+  method?: 'DELETE' | undefined;
+  path: string;
+  signal: AbortSignal;
+  /** Time limit of the connection, and then of the beginning of the response; default 10 s. */
+  answerMs?: number;
+}
+
+/** The output in a response, as it arrives. Throws as `readLines`. */
+export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[]> {
+  for await (const lines of readLines(request)) {
+    const items = lines.flatMap((line) => itemOf(line) ?? []);
+    if (items.length > 0) yield items;
+  }
+}
+
+/** Instances that are gone. Throws as `readLines`. */
+export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInstance[]> {
+  for await (const lines of readLines(request))
+    yield lines.flatMap(({ ended_at, instance_id, service }) =>
+      typeof ended_at === 'string' && isName(instance_id) && isName(service) ? [{ service, instance_id, ended_at }] : [],
+    );
+}
+
+/** The usage of a node and its instances. Throws as `readLines`. */
+export async function* readUsage(request: AgentRequest): AsyncGenerator<NodeLoad> {
+  for await (const lines of readLines(request)) yield* lines.map(parseNodeLoad);
+}
+
+/** The volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is in use. */
+export async function* readVolumes(request: AgentRequest): AsyncGenerator<NodeVolume[]> {
+  for await (const lines of readLines(request)) yield lines.flatMap((line) => parseNodeVolume(line) ?? []);
+}
+
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && /^[a-z0-9-]{1,100}$/.test(value);
+}
+
+/** An answer with the status 101 has the socket, which then speaks the new protocol. */
+export interface Upgrade {
+  response: IncomingMessage;
+  socket?: Duplex;
+}
+
+/** The response to a request with these headers, whatever its status. Throws `api_unreachable`. */
+export async function requestUpgrade(request: AgentRequest, headers: OutgoingHttpHeaders): Promise<Upgrade> {
+  const { own, server, signal, answerMs: limitMs } = request;
+  try {
+    return await ask(await openSocket(server, own, signal, limitMs), request, headers);
+  } catch (error) {
+    throw unreachable(server, addressOf(server), error);
+  }
+}
+
+/**
+ * Opens a websocket. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses it, and `api_unreachable`. Listen for
+ * messages at once, without waiting for anything else.
+ */
+export async function openChannel({ own, path, server, signal, answerMs: limitMs = answerMs }: AgentRequest): Promise<WebSocket> {
+  const where = addressOf(server);
+  const socket = await openSocket(server, own, signal, limitMs).catch((error: unknown) => {
+    throw unreachable(server, where, error);
+  });
+  const options = { createConnection: () => socket, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
+  const channel = new WebSocket(`ws://agent${path}`, options);
+  // The time limit of `ws` is only for connections that it opens itself.
+  const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+  return new Promise((resolve, reject) => {
+    channel.once('open', () => {
+      inTime();
+      // The first message may have arrived together with the answer, before the caller can listen.
+      channel.pause();
+      setImmediate(() => channel.resume());
+      endSilent(channel);
+      resolve(channel);
+    });
+    channel.once('unexpected-response', (_, response) => {
+      inTime();
+      refusalOf(response, server, limitMs)
+        .then(reject, reject)
+        .finally(() => socket.destroy());
+    });
+    channel.on('error', (error) => {
+      inTime();
+      reject(unreachable(server, where, error));
+    });
+  });
+}
+
+function addressOf({ host, port }: AgentServer): string {
+  return `https://${host.includes(':') ? `[${host}]` : host}:${port}`;
+}
+
+type Fields = Record<string, unknown>;
+
+/**
+ * The objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses the request, and
+ * `api_unreachable` if the response does not come or ends early.
+ */
+async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
+  const { server } = request;
+  const where = addressOf(server);
+  const { response } = await requestUpgrade(request, {});
+  if (response.statusCode !== 200) throw await refusalOf(response, server, request.answerMs);
+  let rest = '';
+  try {
+    for await (const text of response.setEncoding('utf8')) {
+      const lines = (rest + (text as string)).split('\n');
+      rest = lines.pop() ?? '';
+      if (rest.length > longestItem) throw new Error('it sent a line that is too long');
+      yield lines.flatMap(fieldsOf);
+    }
+  } catch (error) {
+    throw unreachable(server, where, error);
+  } finally {
+    response.destroy();
+  }
+}
+
+/** Empty lines and other texts are left out. */
+function fieldsOf(line: string): Fields[] {
+  try {
+    const value: unknown = JSON.parse(line);
+    return typeof value === 'object' && value !== null ? [value as Fields] : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Undefined if it is none. */
+function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undefined {
+  if (live === true) return { live };
+  if (dropped === true) return { dropped };
+  if (typeof at !== 'string' || typeof text !== 'string' || typeof time !== 'string' || parseTimestamp(time) === undefined)
+    return undefined;
+  return { time, text, at, ...(cut === true && { cut }) };
+}
+
+function openSocket(
+  { certificates, host, port }: AgentServer,
+  own: { certPem: string; keyPem: string },
+  signal: AbortSignal,
+  limitMs = answerMs,
+): Promise<TLSSocket> {
+  return new Promise((resolve, reject) => {
+    // The fingerprint identifies the server.
+    const trust = 'rootPem' in certificates ? { ca: certificates.rootPem } : { rejectUnauthorized: false };
+    const options = { host, port, cert: own.certPem, key: own.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
+    const socket = connect(options, () => {
+      inTime();
+      const [leaf] = presentedLeaf(socket);
+      if ('rootPem' in certificates || (leaf && certificates.includes(fingerprintSha256(leaf)))) resolve(socket);
+      else socket.destroy(new Error('the server there does not have the certificate of the node'));
+    });
+    const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+    const stop = (): void => void socket.destroy();
+    signal.addEventListener('abort', stop, { once: true });
+    socket.on('error', reject);
+    socket.on('close', () => {
+      inTime();
+      signal.removeEventListener('abort', stop);
+      reject(new Error('the connection closed'));
+    });
+  });
+}
+
+function ask(
+  socket: TLSSocket,
+  { answerMs: limitMs = answerMs, method, path, signal }: Pick<AgentRequest, 'answerMs' | 'method' | 'path' | 'signal'>,
+  headers: OutgoingHttpHeaders,
+): Promise<Upgrade> {
+  return new Promise((resolve, reject) => {
+    const request = httpRequest({
+      createConnection: () => socket,
+      ...(method && { method }),
+      path,
+      headers: { ...headers, host: 'agent' },
+      signal,
+    });
+    const inTime = systemClock.deadline(limitMs, () => request.destroy(timeoutError(limitMs)));
+    request.on('error', reject);
+    request.on('response', (response) => {
+      inTime();
+      resolve({ response });
+    });
+    request.on('upgrade', (response, upgraded, head) => {
+      inTime();
+      if (headers['upgrade'] === undefined) {
+        upgraded.destroy();
+        return reject(new Error('it changed the protocol without a request'));
+      }
+      if (head.length > 0) upgraded.unshift(head);
+      resolve({ response, socket: upgraded });
+    });
+    request.end();
+  });
+}
+
+const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
+
+async function refusalOf(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
+  const inTime = systemClock.deadline(limitMs, () => response.destroy());
+  let text = '';
+  let problem: unknown;
+  try {
+    for await (const part of response.setEncoding('utf8')) if ((text += part as string).length > longestItem) break;
+    problem = (JSON.parse(text) as { message?: unknown }).message;
+  } catch {
+    // The status is enough.
+  } finally {
+    inTime();
+  }
+  const status = response.statusCode ?? 0;
+  const reason = typeof problem === 'string' ? plainText(problem.slice(0, 500)) : 'it gave no reason';
+  return new PhotonError(codes[status as keyof typeof codes] ?? 'api_unreachable', `${server.name} answered ${status}: ${reason}`, {
+    where: addressOf(server),
+  });
+}
+
+function unreachable({ name }: AgentServer, where: string, cause: unknown): PhotonError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return new PhotonError('api_unreachable', `no answer from ${name}: ${reason}`, {
+    where,
+    next: 'Check that the agent runs, and that no firewall blocks this port',
+    cause,
+  });
+}

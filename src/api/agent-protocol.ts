@@ -1,0 +1,128 @@
+// The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
+//   GET /v1/logs/{service}/{instance_id}?after&since&tail&grep&follow → 200, a LogItem as JSON on each line
+//   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
+// tunnel-protocol.ts defines GET /v1/tunnel.
+//   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/usage/usage.ts)
+//   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
+//   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
+//   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
+// A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
+// An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
+// node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
+
+export interface LogLine {
+  /** RFC 3339. */
+  time: string;
+  text: string;
+  /** Position after the line, for `after`. */
+  at: string;
+  /** The rest of the line is left out. */
+  cut?: true;
+}
+
+/** `dropped`: lines are missing here. `live`: everything up to now was sent, and new lines follow. */
+export type LogItem = LogLine | { dropped: true } | { live: true };
+
+/** An instance that is gone, and whose output the node still has; or one of the node's own programs. */
+export interface GoneInstance {
+  service: string;
+  instance_id: string;
+  ended_at: string;
+}
+
+export interface LogQuery {
+  /** The `at` of the last known line. */
+  after?: string;
+  /** Ms since 1970. */
+  sinceMs?: number;
+  /** Only so many of the last lines. */
+  tail?: number;
+  /** Only lines with this text. */
+  grep?: string;
+  /** Also new lines, until the instance is removed. */
+  follow: boolean;
+}
+
+/** A text of the other side, without characters that change a terminal. */
+export function plainText(text: string): string {
+  return text.replaceAll(/\p{Cc}+/gu, ' ');
+}
+
+export const mostTail = 100_000;
+
+export const usagePath = '/v1/usage';
+export const volumesPath = '/v1/volumes';
+
+export function volumePath(name: string): string {
+  return `${volumesPath}/${name}`;
+}
+
+/** `name`: absent if the request is for all volumes. Undefined if it is for something else. */
+export function parseVolumesPath(url: string): { name?: string } | undefined {
+  const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}))?$/.exec(url) ?? [];
+  return found === undefined ? undefined : { ...(name !== undefined && { name }) };
+}
+
+export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail }: LogQuery): string {
+  const query = new URLSearchParams({
+    ...(after !== undefined && { after }),
+    ...(sinceMs !== undefined && { since: String(sinceMs) }),
+    ...(tail !== undefined && { tail: String(tail) }),
+    ...(grep !== undefined && { grep }),
+    ...(follow && { follow: 'true' }),
+  });
+  return `/v1/logs/${service}/${instanceId}?${query.toString()}`;
+}
+
+/** In place of a service: the node's own programs `agent`, `caddy`, and sidecars. No service has this name. */
+export const ownPrograms = '-';
+
+export function gonePath(name: string): string {
+  return `/v1/logs?name=${name}`;
+}
+
+/** The name in a request for instances that are gone; undefined if it is none. */
+export function parseGonePath(text: string): string | undefined {
+  return /^\/v1\/logs\?name=([a-z0-9-]{1,63})$/.exec(text)?.[1];
+}
+
+/** The same request at a controller, which passes it on to the agent. */
+export function relayPath(nodeId: string, path: string): string {
+  return path.replace('/v1/', `/v1/nodes/${nodeId}/`);
+}
+
+export function isRelayed(url: string): boolean {
+  return url.startsWith('/v1/nodes/');
+}
+
+export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
+  const [, nodeId, rest] = /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
+  return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };
+}
+
+const pathPattern = /^\/v1\/logs\/([a-z0-9-]{1,63})\/([a-z0-9-]{1,100})$/;
+
+/** The request for logs in a URL; undefined if it is none. `problem`: the name of an invalid parameter. */
+export function parseLogsPath(
+  text: string,
+): { service: string; instanceId: string; query: LogQuery; problem: string | undefined } | undefined {
+  const [path = '', search] = text.split('?', 2);
+  const [, service, instanceId] = pathPattern.exec(path) ?? [];
+  if (service === undefined || instanceId === undefined) return undefined;
+  const given = new URLSearchParams(search);
+  const [after, since, tail, grep] = ['after', 'since', 'tail', 'grep'].map((name) => given.get(name) ?? undefined);
+  const query: LogQuery = {
+    follow: given.get('follow') === 'true',
+    ...(after !== undefined && { after }),
+    ...(since !== undefined && { sinceMs: Number(since) }),
+    ...(tail !== undefined && { tail: Number(tail) }),
+    ...(grep !== undefined && { grep }),
+  };
+  return { service, instanceId, query, problem: problemOf(query) };
+}
+
+function problemOf({ after, sinceMs = 0, tail = 0 }: LogQuery): string | undefined {
+  if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
+  if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';
+  return Number.isSafeInteger(tail) && tail >= 0 && tail <= mostTail ? undefined : 'tail';
+}

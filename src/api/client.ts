@@ -1,0 +1,122 @@
+// One request to a controller's API over HTTPS.
+// Guarantees: trusts only servers whose certificate comes from the given roots and names the host; time and size of a response are limited;
+// a missing response is `api_unreachable` with advice; errors never contain what was sent.
+import { request as httpsRequest } from 'node:https';
+import { endAfter } from '#platform/time/deadline.ts';
+import { PhotonError } from '#model/errors.ts';
+
+const maxAnswerBytes = 65_536;
+
+export interface ApiCall {
+  method: 'GET' | 'POST';
+  path: string;
+  /** PEM of the only roots to trust. */
+  roots: string;
+  /** The caller's certificate with its chain, and its key. */
+  own?: { certPem: string; keyPem: string };
+  body?: object;
+  /** For the whole exchange; 15 s by default. */
+  timeoutMs?: number;
+}
+
+export interface ApiAnswer {
+  status: number;
+  /** Fields of the JSON object; empty if the response is not an object. */
+  fields: Record<string, unknown>;
+}
+
+/** Rejects with `api_unreachable` if no complete response arrives. */
+export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
+  try {
+    return await exchange(new URL(call.path, api), call);
+  } catch (error) {
+    throw unreachable(api, error);
+  }
+}
+
+/** Turns a connection error into a message with advice. */
+export function unreachable(api: string, error: unknown): PhotonError {
+  return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, ...adviceOn(error) });
+}
+
+function exchange(url: URL, { method, roots, own, body, timeoutMs = 15_000 }: ApiCall): Promise<ApiAnswer> {
+  return new Promise((resolve, reject) => {
+    const text = body && JSON.stringify(body);
+    const request = httpsRequest(url, {
+      method,
+      agent: false,
+      ca: roots,
+      ...(own && { cert: own.certPem, key: own.keyPem }),
+      minVersion: 'TLSv1.3',
+      headers: text === undefined ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) },
+    });
+    endAfter(timeoutMs, request);
+    request.on('error', reject);
+    request.on('response', (response) => {
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      response.on('data', (chunk: Buffer) => {
+        bytes += chunk.length;
+        if (bytes > maxAnswerBytes) request.destroy(new Error(`the response is larger than ${maxAnswerBytes} bytes`));
+        else chunks.push(chunk);
+      });
+      response.on('error', reject);
+      response.on('end', () => resolve({ status: response.statusCode ?? 0, fields: fieldsOf(Buffer.concat(chunks).toString('utf8')) }));
+    });
+    request.end(text);
+  });
+}
+
+/** Without a JSON object, only the status counts. */
+function fieldsOf(text: string): Record<string, unknown> {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+  } catch {
+    return {};
+  }
+}
+
+/** The error for an unsuccessful response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */
+export function refusalOf(api: string, answer: ApiAnswer, next?: string): PhotonError {
+  const { status, fields } = answer;
+  const { message, next: advice = next } = fields;
+  const reason = typeof message === 'string' ? message.slice(0, 500) : 'it gave no reason';
+  const id = typeof fields['request_id'] === 'string' ? fields['request_id'].slice(0, 64) : '';
+  const request = id === '' || reason.includes(id) ? '' : ` (request ${id})`;
+  const code = codeOf(answer);
+  return new PhotonError(code, `the controller answered ${status}: ${reason}${request}`, {
+    where: api,
+    ...(typeof advice === 'string' && code !== 'api_unreachable' && { next: advice.slice(0, 500) }),
+  });
+}
+
+/** 408 and 429 are temporary; another 4xx would be the same after a retry. */
+function codeOf({ status, fields }: ApiAnswer): 'identity_taken' | 'identity_revoked' | 'api_denied' | 'api_unreachable' {
+  if (status === 401 && fields['code'] === 'identity_revoked') return 'identity_revoked';
+  if (status === 409) return 'identity_taken';
+  return status >= 400 && status < 500 && status !== 408 && status !== 429 ? 'api_denied' : 'api_unreachable';
+}
+
+/** Node.js error codes for a certificate that the trusted roots did not issue. */
+const untrustedCertificate = /^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_SIGNATURE_|CERT_UNTRUSTED|INVALID_CA)/;
+
+/** Node.js error codes for an address that is unreachable or has no listener. */
+const unreachableAddress = /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND)$/;
+
+function adviceOn(error: unknown): { next?: string } {
+  const { code = '' } = error as NodeJS.ErrnoException;
+  if (untrustedCertificate.test(code))
+    return { next: "The server at this address has no certificate of this cluster's CA. Check that the address is a controller's" };
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return { next: "Add this host to `names` in the controller's [api] section, or use a name that its certificate contains" };
+  if (unreachableAddress.test(code))
+    return { next: 'Check that a controller runs there, that this is its `--api-listen`, and that no firewall blocks it' };
+  return {};
+}
+
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const code = (error as NodeJS.ErrnoException).code;
+  return code && !error.message.includes(code) ? `${error.message} (${code})` : error.message;
+}

@@ -1,0 +1,115 @@
+// Admits clients to an API for people: those whose certificate the store lists.
+// Guarantees: ends their open requests within seconds if the certificate is no longer accepted, or its role has changed. Each client has its own budget of open
+// requests, and each address one of failures. No request ends the program.
+// The caller must: call `close`.
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { TLSSocket } from 'node:tls';
+import type { Log, Timer } from '#platform/ports.ts';
+import { remoteOf } from '#platform/net/https-listener.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import { senderOf } from '#model/address.ts';
+import { asPhotonError, type ErrorCode } from '#model/errors.ts';
+import type { ClientCertificate } from '#model/generated.ts';
+import { presentedLeaf } from '#pki/verify.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { type ClientsOptions, ListedClients } from './listed.ts';
+
+/** Open requests of one client. */
+const mostOpen = 128;
+const checkEveryMs = 2000;
+const statuses: Partial<Record<ErrorCode, number>> = {
+  invalid_argument: 400,
+  api_denied: 401,
+  policy_refused: 403,
+  not_found: 404,
+  conflict: 409,
+};
+
+export class ClientGate {
+  readonly #log: Log;
+  readonly #clients: ListedClients;
+  readonly #failures: FailureLimit;
+  /** Open requests, by role and certificate. */
+  readonly #open = new Map<string, Set<ServerResponse>>();
+  readonly #checks: Timer;
+
+  constructor(options: ClientsOptions & { log: Log }) {
+    this.#log = options.log;
+    this.#clients = new ListedClients(options);
+    this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
+    this.#checks = repeat(options.clock, checkEveryMs, 'api_clients', () => this.#check());
+  }
+
+  close(): void {
+    this.#checks.cancel();
+  }
+
+  /** Logs a connection that ended before a request. */
+  dropped(remote: string, reason: string): void {
+    if (this.#failures.fail(senderOf(remote)) !== 'limited') this.#log.warn({ remote, reason }, 'dropped an API connection');
+  }
+
+  /** Answers the request with `work`, or refuses it. */
+  async admit(request: IncomingMessage, response: ServerResponse, work: (client: ClientCertificate) => Promise<void>): Promise<void> {
+    // A client that disconnects early is no error of ours, but without a listener it would be an uncaught exception.
+    request.on('error', () => undefined);
+    response.on('error', () => undefined);
+    // A browser adds the person's certificate also to requests of foreign pages.
+    if (request.headers.origin !== undefined) return refuse(response, 403, 'policy_refused', 'web pages may not use this API');
+    try {
+      // TLS has checked that the client has the key.
+      const [leaf] = presentedLeaf(request.socket as TLSSocket);
+      const client = leaf && (await this.#clients.find(fingerprintSha256(leaf)));
+      // `work` would never learn that the connection has closed.
+      if (request.socket.destroyed) return;
+      if (client) await this.#within(client, response, () => work(client));
+      else this.#refuseUnknown(request, response);
+    } catch (thrown) {
+      const error = asPhotonError(thrown);
+      this.#log.warn({ err: error }, 'could not answer a request');
+      if (response.headersSent) response.destroy();
+      else refuse(response, statuses[error.code] ?? 503, error.code, error.message);
+    }
+  }
+
+  async #check(): Promise<void> {
+    for (const [name, open] of this.#open) {
+      const [role, fingerprint = ''] = name.split(' ');
+      // While the store does not answer, nothing is known to have changed.
+      const isAccepted = await this.#clients.find(fingerprint).then(
+        (client) => client?.role === role,
+        () => true,
+      );
+      if (!isAccepted) for (const response of open) response.destroy();
+    }
+  }
+
+  #refuseUnknown({ socket }: IncomingMessage, response: ServerResponse): void {
+    const remote = senderOf(remoteOf(socket));
+    const counted = this.#failures.fail(remote);
+    if (counted === 'limited') return refuse(response, 429, 'api_denied', 'denied');
+    this.#log.warn({ remote }, 'refused an unknown client of the API');
+    refuse(response, 401, 'api_denied', 'this certificate is not accepted');
+  }
+
+  async #within({ fingerprint_sha256, role }: ClientCertificate, response: ServerResponse, work: () => Promise<void>): Promise<void> {
+    const name = `${role} ${fingerprint_sha256}`;
+    const open = this.#open.get(name) ?? new Set();
+    if (open.size >= mostOpen) return refuse(response, 429, 'api_denied', `you have ${mostOpen} open requests already`);
+    this.#open.set(name, open.add(response));
+    try {
+      await work();
+    } finally {
+      open.delete(response);
+      if (open.size === 0) this.#open.delete(name);
+    }
+  }
+}
+
+export function refuse(response: ServerResponse, status: number, code: ErrorCode, message: string): void {
+  const text = `${JSON.stringify({ code, message })}\n`;
+  response
+    .writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text), connection: 'close' })
+    .end(text);
+}

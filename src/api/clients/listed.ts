@@ -1,0 +1,64 @@
+// Finds out who a client of an API is: the store lists the certificates that are accepted.
+// Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients keep their access.
+import type { Clock, Store } from '#platform/ports.ts';
+import { parseEntry } from '#model/entry.ts';
+import { asPhotonError } from '#model/errors.ts';
+import type { ClientCertificate, RevokedCertificate } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { isAccepted } from '#plan/access/api-access.ts';
+
+export interface ClientsOptions {
+  store: Store;
+  clock: Clock;
+  clusterId: string;
+}
+
+interface Known {
+  client: ClientCertificate;
+  revocation: RevokedCertificate | undefined;
+  readMs: number;
+}
+
+const freshMs = 3000;
+const mostKnown = 1024;
+
+export class ListedClients {
+  readonly #options: ClientsOptions;
+  /** By fingerprint. */
+  readonly #known = new Map<string, Known>();
+
+  constructor(options: ClientsOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined if the certificate is not accepted. Throws store_* if that is unknown. */
+  async find(fingerprint: string): Promise<ClientCertificate | undefined> {
+    const { clock } = this.#options;
+    let known = this.#known.get(fingerprint);
+    if (!known || clock.monotonic() - known.readMs >= freshMs) {
+      try {
+        known = await this.#read(fingerprint);
+      } catch (thrown) {
+        if (!known || asPhotonError(thrown).code === 'store_denied') throw thrown;
+      }
+    }
+    return known && isAccepted(known.client, known.revocation, clock.now()) ? known.client : undefined;
+  }
+
+  async #read(fingerprint: string): Promise<Known | undefined> {
+    const { clock, clusterId, store } = this.#options;
+    const read = async (kind: 'client-certificate' | 'revoked-certificate') => {
+      const { kv } = await store.get(keyOf(clusterId, kind, fingerprint));
+      return kv && parseEntry(clusterId, kv);
+    };
+    const [client, revoked] = await Promise.all([read('client-certificate'), read('revoked-certificate')]);
+    this.#known.delete(fingerprint);
+    // An unreadable revocation counts too.
+    if (!client?.ok || client.kind !== 'client-certificate' || revoked?.ok === false) return undefined;
+    const revocation = revoked?.kind === 'revoked-certificate' ? revoked.entry.record : undefined;
+    const known = { client: client.entry.record, revocation, readMs: clock.monotonic() };
+    if (this.#known.size >= mostKnown) this.#known.clear();
+    this.#known.set(fingerprint, known);
+    return known;
+  }
+}

@@ -1,0 +1,95 @@
+// Finds root certificates by their fingerprints, before the caller trusts any.
+// Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root; otherwise it fails with
+// `certificate_invalid`.
+import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import { connect, type TLSSocket } from 'node:tls';
+import { systemClock } from '#platform/time/clock.ts';
+import { timeoutError } from '#platform/time/deadline.ts';
+import { PhotonError } from '#model/errors.ts';
+import { callApi, unreachable } from './client.ts';
+import { clusterOf } from '#pki/ca/authority.ts';
+import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
+import { writePem } from '#pki/x509/pem.ts';
+import { paths } from './protocol.ts';
+import { presentedChain } from '#pki/verify.ts';
+
+export interface FoundRoot {
+  rootPem: string;
+  /** The cluster that the root names. */
+  clusterId: string | undefined;
+  /** This machine's address on the route to the controller. */
+  localAddress: string | undefined;
+}
+
+/** A root with one of these fingerprints (lower-case hex), from the chain that a controller presents. */
+export async function findRoot(api: string, fingerprints: readonly string[], timeoutMs = 10_000): Promise<FoundRoot> {
+  const { chain, localAddress } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
+    throw unreachable(api, error);
+  });
+  const fingerprintsShown = chain.map((certificate) => fingerprintSha256(certificate));
+  const root = chain[fingerprintsShown.findIndex((fingerprint) => fingerprints.includes(fingerprint))];
+  if (!root) {
+    throw new PhotonError(
+      'certificate_invalid',
+      `the server presented the root CA sha256:${fingerprintsShown.at(-1) ?? 'none'}, so nothing was sent`,
+      {
+        where: api,
+        expected: fingerprints.map((fingerprint) => `sha256:${fingerprint}`).join(' or '),
+        next: 'Compare both with: photoncloud-ctl get ca. If yours is right, this address belongs to another server',
+      },
+    );
+  }
+  return { rootPem: writePem(root, 'CERTIFICATE'), clusterId: clusterOf(new X509Certificate(root)), localAddress };
+}
+
+/**
+ * The roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none. Fingerprints are enough: a node
+ * that was offline during a CA rotation may trust no current controller.
+ */
+export async function askForRoots(apis: readonly string[], fingerprints: readonly string[], timeoutMs?: number): Promise<string> {
+  const found = new Map<string, string>();
+  let last: unknown = new PhotonError('api_unreachable', 'no controller is known that could send the roots');
+  for (const api of apis) {
+    try {
+      const { rootPem } = await findRoot(api, fingerprints, timeoutMs);
+      const { fields } = await callApi(api, {
+        method: 'GET',
+        path: paths.ca,
+        roots: rootPem,
+        ...(timeoutMs !== undefined && { timeoutMs }),
+      });
+      const { bundle_pem: bundle } = fields;
+      for (const root of readCertificates(rootPem + (typeof bundle === 'string' ? bundle : '')))
+        if (fingerprints.includes(fingerprintSha256(root))) found.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
+    } catch (error) {
+      last = error;
+    }
+    if (found.size === fingerprints.length) break;
+  }
+  if (found.size === 0) throw last;
+  return [...found.values()].join('');
+}
+
+/** Makes a TLS handshake and sends nothing else. */
+function handshake({ hostname, port }: URL, timeoutMs: number): Promise<{ chain: Buffer[]; localAddress: string | undefined }> {
+  const host = hostname.replace(/^\[|\]$/g, '');
+  return new Promise((resolve, reject) => {
+    const name = isIP(host) === 0 ? { servername: host } : {};
+    // Accept any certificate here: the caller checks the fingerprints before it sends anything.
+    const socket: TLSSocket = connect(
+      { host, port: Number(port || 443), ...name, rejectUnauthorized: false, minVersion: 'TLSv1.3' },
+      () => {
+        resolve({ chain: presentedChain(socket), localAddress: socket.localAddress });
+        // Close cleanly, as the server would log an aborted connection.
+        socket.end().resume();
+      },
+    );
+    const giveUp = systemClock.deadline(timeoutMs, () => socket.destroy(timeoutError(timeoutMs)));
+    socket.on('error', reject);
+    socket.on('close', () => {
+      giveUp();
+      reject(new Error('the connection closed before the handshake was complete'));
+    });
+  });
+}

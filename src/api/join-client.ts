@@ -1,0 +1,53 @@
+// Asks a controller to let this machine join, once the machine has found the root.
+// Guarantees: trusts only that root; checks the new certificate like any other. Fails with `api_unreachable` (a retry may succeed) or
+// `api_denied`.
+import type { Clock, SignedCertificate } from '#platform/ports.ts';
+import { PhotonError } from '#model/errors.ts';
+import { type ApiAnswer, callApi, refusalOf } from './client.ts';
+import { type ClusterFacts, type JoinRequest, paths } from './protocol.ts';
+import { readCertificateAnswer } from './signer-client.ts';
+
+export type JoinOutcome =
+  | { joined: true; nodeId: string; cluster: ClusterFacts; certificate: SignedCertificate }
+  /** An operator must approve the machine first. */
+  | { joined: false; retryAfterMs: number; keySha256: string };
+
+/** Asks once. `next`: advice for the operator if the controller refuses. */
+export async function askToJoin(
+  api: string,
+  request: JoinRequest,
+  { rootPem, clock, next, timeoutMs }: { rootPem: string; clock: Clock; next: string; timeoutMs?: number },
+): Promise<JoinOutcome> {
+  const answer = await callApi(api, { method: 'POST', path: paths.join, roots: rootPem, body: request, ...(timeoutMs && { timeoutMs }) });
+  if (answer.status === 202) return readWaiting(answer);
+  // Only for refused credentials: a new token does not fix an invalid request.
+  if (answer.status !== 200) throw refusalOf(api, answer, answer.status === 401 || answer.status === 403 ? next : undefined);
+  const { nodeId, cluster } = readFacts(api, answer);
+  const identity = { clusterId: cluster.cluster_id, kind: 'node', name: nodeId } as const;
+  const certificate = readCertificateAnswer(api, answer, { identity, csrPem: request.csr_pem, now: clock.now() });
+  return { joined: true, nodeId, cluster, certificate };
+}
+
+function readWaiting({ fields }: ApiAnswer): JoinOutcome {
+  const { retry_after_s: afterS, key_sha256: keySha256 } = fields;
+  const seconds = typeof afterS === 'number' && afterS >= 1 && afterS <= 3600 ? afterS : 10;
+  return { joined: false, retryAfterMs: 1000 * seconds, keySha256: String(keySha256) };
+}
+
+/** The configuration's own checks validate the texts later. */
+function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluster: ClusterFacts } {
+  const { node_id: nodeId, cluster_id, environment, endpoints, controllers } = fields;
+  const texts = (value: unknown): value is string[] => Array.isArray(value) && value.every((one) => typeof one === 'string');
+  if (
+    typeof nodeId === 'string' &&
+    typeof cluster_id === 'string' &&
+    typeof environment === 'string' &&
+    texts(endpoints) &&
+    texts(controllers)
+  )
+    return { nodeId, cluster: { cluster_id, environment, endpoints, controllers } };
+  throw new PhotonError('api_unreachable', 'the response does not follow the API', {
+    where: api,
+    expected: 'node_id, cluster_id, environment, endpoints and controllers',
+  });
+}

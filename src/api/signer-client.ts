@@ -1,0 +1,200 @@
+// The Signer port over the controller's HTTPS API, authenticated with the node's own certificate.
+// Guarantees: trusts only servers with a certificate of the cluster's roots; a returned certificate matches the key and the identity of the
+// request, and verifies against the bundle. Fails with `api_unreachable` (a retry may succeed), `api_denied`, or `identity_revoked` if the
+// node must join again.
+import { X509Certificate } from 'node:crypto';
+import type { Clock, SignedCertificate, Signer } from '#platform/ports.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { type ApiAnswer, callApi, refusalOf } from './client.ts';
+import { readCertificates } from '#pki/x509/certificate.ts';
+import { readCsr } from '#pki/x509/csr.ts';
+import { askForRoots } from './find-root.ts';
+import { publicKeyInfo } from '#pki/x509/keys.ts';
+import {
+  type CertificateRequest,
+  type ClusterFacts,
+  type DebugReport,
+  type ImagesAnswer,
+  type ImagesRequest,
+  paths,
+  type RefusalsReport,
+  type VolumeReport,
+} from './protocol.ts';
+import { identityOn, type SpiffeIdentity } from '#pki/spiffe.ts';
+import { trustAnchors, verifyPeer } from '#pki/verify.ts';
+
+/** The node's own credentials, in PEM. */
+export interface Credentials {
+  /** With its chain. */
+  certPem: string;
+  keyPem: string;
+  /** The roots that must have issued the controllers' certificates. */
+  bundlePem: string;
+}
+
+export interface SignerOptions {
+  /** `https://host:port` of one or more controllers, tried in order. */
+  api: string | readonly string[] | (() => readonly string[]);
+  /** Called with each controller that answers, and the live controllers that it lists, if any. */
+  onAnswer?: (api: string, living: readonly string[]) => void;
+  /** Read for each request, as certificates are renewed. Throws if the node has none. */
+  credentials: () => Promise<Credentials>;
+  clusterId: string;
+  nodeId: string;
+  clock: Clock;
+  /** For the whole exchange with one controller; 15 s by default. */
+  timeoutMs?: number;
+}
+
+export function createSigner(options: SignerOptions): Signer {
+  return {
+    sign: (request) => sign(options, request),
+    roots: (fingerprints) => askForRoots(apisOf(options), fingerprints, options.timeoutMs),
+    reportRefusals: (refusals) => {
+      const body: RefusalsReport = { refusals: [...refusals] };
+      return ask(options, paths.refusals, body, checkAccepted);
+    },
+    neededImages: (images) => {
+      const body: ImagesRequest = { images: [...images] };
+      return ask(options, paths.images, body, readNeededImages);
+    },
+  };
+}
+
+/** Resolves when the report is in the audit. */
+export function reportDebug(options: SignerOptions, report: DebugReport): Promise<void> {
+  return ask(options, paths.debug, report, checkAccepted);
+}
+
+function readNeededImages(api: string, answer: ApiAnswer): string[] {
+  if (answer.status !== 200) throw refusalOf(api, answer);
+  const { needed } = answer.fields as ImagesAnswer;
+  if (Array.isArray(needed)) return needed;
+  throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', { where: api });
+}
+
+/** Resolves when the deletion of a volume is in the audit. */
+export function reportVolume(options: SignerOptions, report: VolumeReport): Promise<void> {
+  return ask(options, paths.volumes, report, checkAccepted);
+}
+
+function checkAccepted(api: string, answer: ApiAnswer): void {
+  if (answer.status !== 204) throw refusalOf(api, answer);
+}
+
+function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Signer['sign']>[0]): Promise<SignedCertificate> {
+  const { clusterId, nodeId, clock } = options;
+  const body: CertificateRequest = {
+    ...(service !== undefined && { service }),
+    csr_pem: csrPem,
+    ...(inUse !== undefined && { in_use_sha256: inUse }),
+  };
+  const identity = identityOn(clusterId, nodeId, service);
+  return ask(options, paths.certificates, body, (api, answer) => {
+    if (answer.status !== 200) throw refusalOf(api, answer);
+    return readCertificateAnswer(api, answer, { identity, csrPem, now: clock.now() });
+  });
+}
+
+/** The store's endpoints, as the controllers reach it. */
+export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
+  return ask(options, paths.cluster, undefined, (api, answer) => {
+    if (answer.status !== 200) throw refusalOf(api, answer);
+    const { endpoints } = answer.fields as Partial<ClusterFacts>;
+    if (Array.isArray(endpoints) && endpoints.every((one) => /^https?:\/\/[^/]+:\d+$/.test(one))) return endpoints;
+    throw new PhotonError('api_unreachable', 'the response does not follow the API', { where: api, expected: 'endpoints of the store' });
+  });
+}
+
+function apisOf({ api }: Pick<SignerOptions, 'api'>): readonly string[] {
+  return typeof api === 'function' ? api() : [api].flat();
+}
+
+/** Tries the controllers in order until `read` accepts a response. */
+async function ask<T>(
+  options: SignerOptions,
+  path: string,
+  body: object | undefined,
+  read: (api: string, answer: ApiAnswer) => T,
+): Promise<T> {
+  const { timeoutMs, onAnswer } = options;
+  const { certPem, keyPem, bundlePem } = await options.credentials();
+  const problems: PhotonError[] = [];
+  for (const api of apisOf(options)) {
+    try {
+      const own = { certPem, keyPem };
+      const what = body ? ({ method: 'POST', body } as const) : ({ method: 'GET' } as const);
+      const call = { ...what, path, roots: bundlePem, own, ...(timeoutMs && { timeoutMs }) };
+      const answer = await callApi(api, call);
+      const result = read(api, answer);
+      onAnswer?.(api, controllersIn(answer));
+      return result;
+    } catch (thrown) {
+      const error = asPhotonError(thrown);
+      // All controllers use the same store, so another one would refuse too.
+      if (error.code === 'api_denied' || error.code === 'identity_revoked') throw error;
+      problems.push(error);
+    }
+  }
+  throw combinedError(problems);
+}
+
+function controllersIn({ fields: { controllers } }: ApiAnswer): string[] {
+  return Array.isArray(controllers)
+    ? controllers.filter((one): one is string => typeof one === 'string' && /^https:\/\/[^/]+$/.test(one))
+    : [];
+}
+
+/** Names every controller with its error, so that an operator sees which one is missing. */
+function combinedError(problems: readonly PhotonError[]): PhotonError {
+  const [first, ...more] = problems;
+  if (!first) return new PhotonError('api_unreachable', 'no controller is configured');
+  if (more.length === 0) return first;
+  const each = problems.map(({ where, message }) => `${where}: ${message}`).join('; ');
+  return new PhotonError('api_unreachable', `none of the ${problems.length} known controllers signs: ${each}`, {
+    ...(first.next !== undefined && { next: first.next }),
+    cause: first,
+  });
+}
+
+export interface Expected {
+  identity: SpiffeIdentity;
+  csrPem: string;
+  now: number;
+}
+
+/**
+ * The certificate in a response. Throws `api_unreachable` if it does not match the request, so that the caller tries another controller.
+ */
+export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expected: Expected): SignedCertificate {
+  const { cert_pem: certPem, chain_pem: chainPem, bundle_pem: bundlePem } = fields;
+  if (typeof certPem !== 'string' || typeof chainPem !== 'string' || typeof bundlePem !== 'string') {
+    throw new PhotonError('api_unreachable', 'the response does not follow the API', {
+      where: api,
+      expected: 'cert_pem, chain_pem and bundle_pem',
+    });
+  }
+  const signed = { certPem, chainPem, bundlePem };
+  const problem = problemOf(signed, expected);
+  if (problem !== undefined)
+    throw new PhotonError('api_unreachable', `the controller's certificate is not usable: ${problem}`, { where: api });
+  return signed;
+}
+
+function problemOf({ certPem, chainPem, bundlePem }: SignedCertificate, { identity, csrPem, now }: Expected): string | undefined {
+  try {
+    const verdict = verifyPeer([...readCertificates(certPem), ...readCertificates(chainPem)], {
+      anchors: trustAnchors(bundlePem),
+      clusterId: identity.clusterId,
+      expect: identity,
+      now,
+      revoked: new Set(),
+    });
+    // A wrong clock on this node must not prevent the renewal: peers check the time with their own clocks.
+    if (!verdict.ok && verdict.reason !== 'not_yet_valid') return verdict.message;
+    const ours = publicKeyInfo(readCsr(csrPem).publicKey);
+    return publicKeyInfo(new X509Certificate(certPem).publicKey).equals(ours) ? undefined : 'it belongs to another key';
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}

@@ -1,0 +1,125 @@
+// Plans the changes in etcd that give its users the rights from src/plan/access/access-roles.ts. Pure.
+// Guarantees: at every step, a user has only complete roles; after a partial change, the next plan contains the rest. Users and roles that
+// this cluster does not name are never changed, and etcd's `root` is only created if it is missing.
+import { nodeOfRole, type PersonRole, personRoleOf, rolesFor, rootRole, type StoreClient, storeRoles, storeUser } from './access-roles.ts';
+
+export type StoreUserStep =
+  | { step: 'add_role' | 'delete_role'; role: string }
+  /** `read`: absent if the role may also read. */
+  | { step: 'grant_right'; role: string; prefix: string; write: boolean; read?: false }
+  | { step: 'revoke_right'; role: string; prefix: string }
+  | { step: 'add_user' | 'delete_user'; user: string }
+  | { step: 'grant_role' | 'revoke_role'; user: string; role: string };
+
+export type StoreRight = 'read' | 'write' | 'readwrite';
+
+/** The users and roles of etcd. Where no rights are compared, names are sufficient. */
+export interface StoreUsers {
+  /** User → its roles. */
+  users: ReadonlyMap<string, readonly string[]>;
+  /** Role → prefix → right. */
+  roles: ReadonlyMap<string, ReadonlyMap<string, StoreRight>>;
+}
+
+/** All users and roles of a store, including those of other programs, as in an export. */
+export interface SavedUsers {
+  users: Record<string, string[]>;
+  roles: Record<string, Record<string, StoreRight>>;
+}
+
+/** Adds the missing users, roles and rights in another store. */
+export function stepsToRestore({ users, roles }: SavedUsers, found: StoreUsers): StoreUserStep[] {
+  return [
+    ...Object.entries(roles).flatMap(([role, rights]) => roleSteps(role, new Map(Object.entries(rights)), found)),
+    ...Object.entries(users).flatMap(([user, own]) => userSteps(user, own, found)),
+  ];
+}
+
+/** Adds what these clients lack, and revokes excess rights of their roles. `keepsMore`: revokes none, as older agents may need them. */
+export function stepsToGrant(
+  clusterId: string,
+  clients: readonly StoreClient[],
+  found: StoreUsers,
+  { keepsMore }: { keepsMore: boolean },
+): StoreUserStep[] {
+  const steps: StoreUserStep[] = [];
+  const roles = new Map(clients.flatMap((client) => rolesFor(clusterId, client)).map((role) => [role.name, role.rights]));
+  for (const [role, rights] of roles) {
+    const wanted = new Map(rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read'] as const));
+    const changes = roleSteps(role, wanted, found);
+    const isMore = (step: StoreUserStep): boolean => step.step !== 'grant_right' || found.roles.get(role)?.get(step.prefix) !== 'readwrite';
+    steps.push(...(keepsMore ? changes.filter(isMore) : changes));
+    if (role === rootRole || keepsMore) continue;
+    for (const prefix of found.roles.get(role)?.keys() ?? []) if (!wanted.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
+  }
+  for (const client of clients) {
+    const own = storeRoles(clusterId, client).map(({ name }) => name);
+    steps.push(
+      ...(client.kind === 'operator' ? personSteps(clusterId, client, found) : userSteps(storeUser(clusterId, client), own, found)),
+    );
+  }
+  return steps;
+}
+
+/** Revokes the previous role first, so that an interrupted change leaves no excess rights. */
+function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'operator' }>, found: StoreUsers): StoreUserStep[] {
+  const user = storeUser(clusterId, client);
+  const has = found.users.get(user) ?? [];
+  const role = client.role ?? personRoleOf(clusterId, has) ?? 'operator';
+  const wanted = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
+  const excess = new Set(rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !wanted.includes(name) ? [name] : [])));
+  return [...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const), ...userSteps(user, wanted, found)];
+}
+
+export interface StorePerson {
+  user: string;
+  role: PersonRole;
+}
+
+/** The people of a cluster among the users of etcd. */
+export function peopleIn(clusterId: string, users: StoreUsers['users']): StorePerson[] {
+  return [...users].flatMap(([user, roles]) => {
+    const role = personRoleOf(clusterId, roles);
+    return role ? [{ user, role }] : [];
+  });
+}
+
+function roleSteps(role: string, wanted: ReadonlyMap<string, StoreRight>, found: StoreUsers): StoreUserStep[] {
+  const has = found.roles.get(role);
+  const steps: StoreUserStep[] = has ? [] : [{ step: 'add_role', role }];
+  // etcd's own role has all rights, and no list of them.
+  if (role === rootRole) return steps;
+  for (const [prefix, right] of wanted) {
+    if (has?.get(prefix) === right) continue;
+    steps.push({ step: 'grant_right', role, prefix, write: right !== 'read', ...(right === 'write' && { read: false }) });
+  }
+  return steps;
+}
+
+function userSteps(user: string, roles: readonly string[], found: StoreUsers): StoreUserStep[] {
+  const has = found.users.get(user);
+  return [
+    ...(has ? [] : [{ step: 'add_user', user } as const]),
+    ...roles.filter((role) => !has?.includes(role)).map((role) => ({ step: 'grant_role', user, role }) as const),
+  ];
+}
+
+/** Deletes users and the roles that only they have. A node's role is deleted last, as it shows which node the user belonged to. */
+export function stepsToRevoke(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
+  return clients.flatMap((client) => {
+    const user = storeUser(clusterId, client);
+    const own = storeRoles(clusterId, client).filter(({ name }) => nodeOfRole(clusterId, name) !== undefined && found.roles.has(name));
+    return [
+      ...(found.users.has(user) ? [{ step: 'delete_user', user } as const] : []),
+      ...own.map(({ name }) => ({ step: 'delete_role', role: name }) as const),
+    ];
+  });
+}
+
+/** Nodes of this cluster that have a role in etcd. */
+export function nodesWithRoles(clusterId: string, roles: Iterable<string>): StoreClient[] {
+  return [...roles].flatMap((role) => {
+    const name = nodeOfRole(clusterId, role);
+    return name === undefined ? [] : [{ kind: 'node', name }];
+  });
+}

@@ -1,0 +1,165 @@
+// Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node. A slot without data
+// starts where the services are with which it shares a volume (shared-volumes.ts).
+// Guarantees: the transaction that creates the first instance with data also writes the volume record. The record outlives instances and
+// services. If the operator deletes the record or the node, the slot starts on another node without the data.
+import { dataVolumes, shareableVolumes } from '#model/defaults.ts';
+import type { Assignment, Run, Volume } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { sameJson } from '#plan/shared/json-equal.ts';
+import type { RecordWrite } from '#plan/cluster/state/actions.ts';
+import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
+import type { ServiceParts } from '#plan/cluster/services/instances.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { Previous, SharedHome, Subject } from './shared.ts';
+
+const mostSources = 32;
+
+/** Whether data binds an instance to its node. A broken record counts as data. */
+export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignment: Assignment | undefined): boolean {
+  if (!assignment || assignment.job) return false;
+  const { node_id: node, run, service, slot, volume_recorded: isRecorded } = assignment;
+  if (dataVolumes(run).length === 0) return slot !== undefined && readsOwnData(volumes, { service, slot, run }, { node, run });
+  if (!isRecorded || slot === undefined || invalid.has(keyOf(clusterId, 'volume', service, String(slot)))) return true;
+  return volumes.get(service)?.get(String(slot))?.record.node_id === node;
+}
+
+/** Whether an instance that only reads finds data of its slot in a volume: an earlier revision wrote it. `previous`: may use it elsewhere. */
+function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }: Subject, previous: Previous | undefined): boolean {
+  const record = volumes.get(service)?.get(String(slot))?.record;
+  if (!record) return false;
+  const settled = previous && previous.node !== record.node_id ? shareableVolumes(previous.run) : [];
+  return shareableVolumes(run).some((source) => record.sources.includes(source) && !settled.includes(source));
+}
+
+/** The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it. */
+export function tiesOf(context: PlanContext, assignment: Assignment | undefined): string[] {
+  if (!assignment || assignment.job || assignment.slot === undefined || !assignment.run?.volumes?.length) return [];
+  const { node_id: node, run, service, slot } = assignment;
+  const { tables } = context.snapshot;
+  const isOwn = isTied(tables, assignment);
+  // The data of the slot is elsewhere.
+  if (!isOwn && dataVolumes(run).length > 0 && tables.volumes.get(service)?.has(String(slot))) return [];
+  return [...(isOwn ? [`${service}/${slot}`] : []), ...context.sharedVolumes().dataAt({ service, slot, run }, node)];
+}
+
+/** Where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
+export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Previous): SharedHome | undefined {
+  const { run, service, slot } = subject;
+  if (dataVolumes(run).length > 0 || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
+    const node = homeOf(context, service, slot);
+    if (node !== undefined) return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
+    const key = context.key('volume', service, String(slot));
+    if (context.snapshot.tables.invalid.has(key)) return { unreadable: key };
+  }
+  return sharedHomeOf(context, subject, previous);
+}
+
+/** Whether a new volume of an instance has its data on another node than the other volumes. */
+function missingAt(context: PlanContext, subject: Subject, node: string, previous: Previous | undefined): SharedHome | undefined {
+  const { service, slot } = subject;
+  const { sources = [] } = context.snapshot.tables.volumes.get(service)?.get(String(slot))?.record ?? {};
+  // An instance without data of its own may have run on another node.
+  const written = dataVolumes(previous?.node === node ? previous.run : undefined).map(({ source }) => source);
+  return context.sharedVolumes().missingAt(subject, node, [...sources, ...written]);
+}
+
+/** The same for an instance that keeps no data of its own. */
+export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: Previous): SharedHome | undefined {
+  return subject.run?.volumes?.length ? context.sharedVolumes().homeOf(subject, previous) : undefined;
+}
+
+/** Why no node can be chosen for the data; undefined if one can. */
+export function whyHomeless(home: SharedHome | undefined): Explained | undefined {
+  if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
+  if (!home || !('unreadable' in home)) return undefined;
+  const problem = 'is invalid, so the node with the data is unknown (to start without the data, delete the record)';
+  return explain('invalid_record', { key: home.unreadable, problem });
+}
+
+/** The node with the data of a slot; undefined if there is none, or if the operator deleted the node. */
+function homeOf(context: PlanContext, service: string, slot: number): string | undefined {
+  const { tables } = context.snapshot;
+  const node = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? unrecordedHome(tables, service, slot);
+  return node === undefined || isDeleted(context, node) ? undefined : node;
+}
+
+/** The node of an instance with data whose record is missing or broken. */
+function unrecordedHome(tables: ClusterTables, service: string, slot: number): string | undefined {
+  const assignments = [...(tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
+  const tied = assignments.filter((record) => record.slot === slot && isTied(tables, record));
+  return tied.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0]?.node_id;
+}
+
+/** The data on a node, as `service/slot`. */
+export function dataOn({ volumes }: Pick<ClusterTables, 'volumes'>, nodeId: string): string[] {
+  const found = [...volumes.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === nodeId));
+  return found.map(({ record }) => `${record.service}/${record.slot}`).sort();
+}
+
+/** Whether a node was deleted and its agent has stopped: the data on its disk is lost. */
+function isDeleted({ nodes }: PlanContext, id: string): boolean {
+  const { entry, health } = nodes.get(id);
+  return !entry && health === 'failed';
+}
+
+/** Marks an assignment as recorded, and returns the writes of its volume record. */
+export function withVolume(context: PlanContext, assignment: Assignment): { assignment: Assignment; writes: RecordWrite[] } {
+  const { node_id: node, run, service, slot } = assignment;
+  if (slot === undefined || dataVolumes(run).length === 0) return { assignment, writes: [] };
+  return { assignment: { ...assignment, volume_recorded: true }, writes: volumeWrites(context, { service, slot, node, run }) };
+}
+
+function volumeWrites(
+  context: PlanContext,
+  { service, slot, node, run }: { service: string; slot: number; node: string; run: Run | undefined },
+): RecordWrite[] {
+  const { nowMs, tables } = context.snapshot;
+  const key = context.key('volume', service, String(slot));
+  if (tables.invalid.has(key)) return [];
+  const before = tables.volumes.get(service)?.get(String(slot));
+  const standing = before?.record.node_id === node ? before.record : undefined;
+  // The volumes of previous revisions still exist.
+  const sources = [...new Set([...(standing?.sources ?? []), ...dataVolumes(run).map(({ source }) => source)])].slice(-mostSources);
+  if (standing && sameJson(standing.sources, sources)) return [];
+  const record: Volume = {
+    ...standing,
+    service,
+    slot: String(slot),
+    node_id: node,
+    sources,
+    created_at: standing?.created_at ?? timestamp(nowMs),
+  };
+  return [before ? replace(before, record) : { key, record, expect: 0 }];
+}
+
+/** Records the data of instances that an older version started. If a slot has several, the newest one counts. */
+export function recordVolumes(context: PlanContext, { instances }: ServiceParts): void {
+  const made = [...instances].sort((a, b) => a.entry.createRevision - b.entry.createRevision);
+  for (const { assignment } of made) {
+    if (!assignment || assignment.record.volume_recorded || assignment.record.job) continue;
+    const { assignment: noted, writes } = withVolume(context, assignment.record);
+    if (noted === assignment.record) continue;
+    const key = context.key('volume', noted.service, String(noted.slot));
+    planAction(context, 'volume_record', key, `instance ${noted.instance_id} has data on its node`, [
+      ...writes,
+      replace(assignment, noted),
+    ]);
+  }
+}
+
+/** Deletes the volume records of deleted nodes. */
+export function forgetVolumes(context: PlanContext): void {
+  const lost = [...context.snapshot.tables.volumes.values()]
+    .flatMap((row) => [...row.values()])
+    .filter(({ record }) => isDeleted(context, record.node_id));
+  if (lost.length === 0) return;
+  // If the next instance is placed on another node, its own action replaces the record.
+  const written = new Set(context.actions.flatMap(({ writes }) => writes.map(({ key }) => key)));
+  for (const entry of lost.sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    const node = context.nodes.get(entry.record.node_id);
+    const guards = [...absent(context, node), { key: context.key('node', node.id), modRevision: 0 }];
+    if (!written.has(entry.key)) planAction(context, 'volume_delete', entry.key, `node ${node.id} is deleted`, [remove(entry)], guards);
+  }
+}

@@ -1,0 +1,295 @@
+// Services that share a volume run on one node: finds the data of other services in the volumes of an instance.
+// Guarantees: is asked only about slots without data of their own, so nothing that exists moves.
+// Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share with slot 0.
+// A service that is scaled to 0 or deleted still counts, with the slots that have data.
+import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model/defaults.ts';
+import type { Assignment, Run, Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { plainPath } from '#plan/access/node-policy.ts';
+
+/** A slot whose volumes are looked for. */
+export interface Subject {
+  service: string;
+  slot: number;
+  run: Pick<Run, 'volumes'> | undefined;
+}
+
+/**
+ * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`: another node is possible.
+ * `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume record, which may name the node.
+ */
+export type SharedHome = { node: string; volume: string; isOptional?: true } | { apart: string[] } | { unreadable: string };
+
+/** The instance that another one replaces, if the next one may stay on its node. */
+export interface Previous {
+  node: string;
+  run: Subject['run'];
+}
+
+/** Where a slot of a service uses a volume. */
+interface Place {
+  service: string;
+  slot: number;
+  node: string;
+  /** When the data was recorded; absent if there is no record yet. */
+  since?: string;
+  /** An instance uses the volume there, but no data is recorded. */
+  isUnrecorded?: true;
+}
+
+/** A service that mounts a volume. */
+interface User {
+  /** All volumes that it mounts. */
+  sources: readonly string[];
+  writes: boolean;
+  /** For a job: its tasks. */
+  replicas: number;
+  isJob: boolean;
+  /** At most one replica runs on a node, so that each has data of its own. */
+  isApart: boolean;
+}
+
+export class SharedVolumes {
+  readonly #tables: ClusterTables;
+  readonly #nodes: NodeViews;
+  readonly #volumes = new Map<string, SharedVolume>();
+
+  constructor(tables: ClusterTables, nodes: NodeViews) {
+    this.#tables = tables;
+    this.#nodes = nodes;
+    for (const { record } of tables.services.values()) this.#addUser(record);
+    for (const row of tables.volumes.values())
+      for (const { record } of row.values()) {
+        const { created_at: since, node_id: node, service, slot, sources } = record;
+        if (!this.#isLost(node)) for (const source of sources) this.#of(source).data.push({ service, slot: Number(slot), node, since });
+      }
+    for (const row of tables.assignments.values())
+      for (const { record } of row.values()) if (record.desired === 'running') this.add(record, record.volume_recorded);
+    for (const row of tables.jobRuns.values())
+      for (const { record } of row.values())
+        for (const { index: slot, node_id: node } of record.tasks ?? [])
+          if (node !== undefined) this.#addMounts(tables.services.get(record.service)?.record.run, { service: record.service, slot, node });
+  }
+
+  /** Adds an instance, which may be one that the plan creates. `isRecorded`: a volume record has its data, or an operator released it. */
+  add({ job, node_id: node, run, service, slot }: Assignment, isRecorded = false): void {
+    if (slot === undefined || this.#isLost(node)) return;
+    const place = { service, slot, node };
+    if (!job && !isRecorded) for (const { source } of dataVolumes(run)) this.#of(source).data.push(place);
+    this.#addMounts(run, place);
+  }
+
+  /** Where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */
+  homeOf(subject: Subject, previous?: Previous): SharedHome | undefined {
+    const kept = this.#keptBy(subject, previous);
+    const shared = this.#sharedBy(subject);
+    const unreadable = this.#unreadable(subject, kept);
+    if (unreadable !== undefined) return { unreadable };
+    const found = shared
+      .map((volume) => (previous && kept.has(volume) ? volume.dataAt(subject, previous.node) : volume.dataFor(subject)))
+      .filter((places) => places.length > 0);
+    const [first = [], ...others] = found;
+    const common = first.find(({ node }) => others.every((places) => places.some((other) => other.node === node)));
+    if (common) {
+      const recorded = found.flat().find(({ isUnrecorded, node }) => node === common.node && !isUnrecorded);
+      return recorded ? homeAt(recorded) : { node: common.node, volume: nameOf(common), isOptional: true };
+    }
+    if (first.length > 0) return apartAt(found.flatMap(([one]) => one ?? []));
+    return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
+  }
+
+  /** Data of other services that an instance would miss on the node of its own data. `written`: volumes that it has written there. */
+  missingAt(subject: Subject, node: string, written: readonly string[]): SharedHome | undefined {
+    const own = new Set(written.map((source) => this.#of(source)));
+    const others = this.#sharedBy(subject).filter((volume) => !own.has(volume));
+    const missing = others.flatMap((volume) => this.#missedBy(subject, volume, node) ?? []);
+    return missing.length > 0 ? apartAt([{ service: subject.service, slot: subject.slot, node }, ...missing]) : undefined;
+  }
+
+  /** The data of other services that an instance uses on its node, as `service/slot`. */
+  dataAt(subject: Subject, node: string): string[] {
+    const places = this.#sharedBy(subject).flatMap((volume) => volume.dataFor(subject));
+    const names = places.filter((place) => place.node === node && place.since !== undefined).map(nameOf);
+    return [...new Set(names)].filter((name) => name !== nameOf(subject)).sort();
+  }
+
+  #of(source: string): SharedVolume {
+    const name = source.startsWith('/') ? plainPath(source) : source;
+    let volume = this.#volumes.get(name);
+    if (!volume) {
+      volume = new SharedVolume();
+      this.#volumes.set(name, volume);
+    }
+    return volume;
+  }
+
+  /** The volumes that an instance may use where the previous one has: those that it has written, or whose data is not elsewhere. */
+  #keptBy(subject: Subject, previous: Previous | undefined): Set<SharedVolume> {
+    if (!previous) return new Set();
+    const isKept = (volume: SharedVolume): boolean =>
+      this.#writes(previous.run, volume) || this.#missedBy(subject, volume, previous.node) === undefined;
+    const used = shareableVolumes(previous.run).map((source) => this.#of(source));
+    return new Set(used.filter(isKept));
+  }
+
+  /** Data on another node that an instance would miss on this one. A reader may use the data of any slot. */
+  #missedBy(subject: Subject, volume: SharedVolume, node: string): Place | undefined {
+    const places = volume.dataFor(subject);
+    const usable = this.#writes(subject.run, volume) ? places : volume.data;
+    return usable.some((place) => place.node === node) ? undefined : places[0];
+  }
+
+  #writes(run: Subject['run'], volume: SharedVolume): boolean {
+    return dataVolumes(run).some(({ source }) => this.#of(source) === volume);
+  }
+
+  #sharedBy({ run, service }: Subject): SharedVolume[] {
+    const volumes = new Set(shareableVolumes(run).map((source) => this.#of(source)));
+    return [...volumes].filter((volume) => volume.isSharedWith(service));
+  }
+
+  /** Whether the node was deleted, and the data on its disk is lost. */
+  #isLost(id: string): boolean {
+    const { entry, health } = this.#nodes.get(id);
+    return !entry && health === 'failed';
+  }
+
+  #addUser(service: Service): void {
+    const sources = shareableVolumes(service.run);
+    const written = new Set(dataVolumes(service.run).map(({ source }) => source));
+    const common = { sources, replicas: replicasOf(service), isJob: serviceKindOf(service) === 'job' };
+    const isApart = service.placement?.max_per_node === 1;
+    for (const source of sources) this.#of(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
+  }
+
+  #addMounts(run: Subject['run'], place: Place): void {
+    if (isPlaceable(this.#nodes.get(place.node))) for (const source of shareableVolumes(run)) this.#of(source).mounts.push(place);
+  }
+
+  /** An invalid record that may name the node with the data. `kept`: volumes whose place is known. */
+  #unreadable(subject: Subject, kept: ReadonlySet<SharedVolume>): string | undefined {
+    const { clusterId, invalid } = this.#tables;
+    if (invalid.size === 0) return undefined;
+    const sources = shareableVolumes(subject.run).filter((source) => !kept.has(this.#of(source)));
+    const shared = this.#sharedBy(subject).filter((volume) => !kept.has(volume));
+    const keys = shared.flatMap((volume) => volume.recordsFor(subject)).map((ids) => keyOf(clusterId, 'volume', ...ids));
+    // The service of the record may be deleted.
+    const names = (text: string): boolean => sources.some((source) => text.includes(JSON.stringify(source)));
+    const naming = [...invalid.values()].find(({ kind, text = '' }) => kind === 'volume' && names(text));
+    return keys.find((key) => invalid.has(key)) ?? naming?.key;
+  }
+
+  /** Beside a service that only reads, or where a job has run. */
+  #beside(shared: readonly SharedVolume[], subject: Subject): ReturnType<typeof homeAt> {
+    return homeAt(shared.flatMap((volume) => volume.mountsFor(subject)).find(({ service }) => service !== subject.service));
+  }
+
+  /** Where an earlier run of a job has written to the same volumes. */
+  #again(subject: Subject): SharedHome | undefined {
+    const written = shareableVolumes(subject.run)
+      .map((source) => this.#of(source))
+      .filter(({ users }) => users.get(subject.service)?.isJob && users.get(subject.service)?.writes);
+    const home = homeAt(written.flatMap((volume) => volume.mountsFor(subject)).findLast(({ service }) => service === subject.service));
+    return home && { ...home, isOptional: true };
+  }
+
+  /** Near services with which it shares no volume, but which share with the same others: those may start later. */
+  #near(shared: readonly SharedVolume[], subject: Subject): SharedHome | undefined {
+    const reached = new Set(shared);
+    for (const volume of reached)
+      for (const [name, { sources }] of volume.users)
+        for (const source of sources) if (this.#of(source).isSharedWith(name)) reached.add(this.#of(source));
+    const home = this.#beside([...reached], subject);
+    return home && { ...home, isOptional: true };
+  }
+}
+
+/** All uses of one volume name or path. */
+class SharedVolume {
+  readonly users = new Map<string, User>();
+  /** Where it has data. */
+  readonly data: Place[] = [];
+  /** Where it is mounted, on nodes that take new instances. */
+  readonly mounts: Place[] = [];
+  #apart: ReadonlySet<string> | undefined;
+  /** For each service: how many slots the others have at least that write. */
+  readonly #leastWriters = new Map<string, number>();
+
+  /** Whether it is written at all, and has another user than this service. */
+  isSharedWith(service: string): boolean {
+    const isWritten = this.data.length > 0 || [...this.users.values()].some(({ writes }) => writes);
+    return isWritten && (this.users.size > Number(this.users.has(service)) || this.data.some((place) => place.service !== service));
+  }
+
+  /** The oldest data first. */
+  dataFor(subject: Pick<Place, 'service' | 'slot'>): Place[] {
+    return this.#sharing(this.data, subject).sort((a, b) => compare(a.since ?? '~', b.since ?? '~') || compare(nameOf(a), nameOf(b)));
+  }
+
+  /** The data on a node where an instance already uses the volume. */
+  dataAt(subject: Pick<Place, 'service' | 'slot'>, node: string): Place[] {
+    const found = this.dataFor(subject).filter((place) => place.node === node);
+    return found.length > 0 ? found : [{ service: subject.service, slot: subject.slot, node, isUnrecorded: true }];
+  }
+
+  mountsFor(subject: Pick<Place, 'service' | 'slot'>): Place[] {
+    return this.#sharing(this.mounts, subject);
+  }
+
+  /** Service and slot of all records that may name the node with the data. */
+  recordsFor(subject: Pick<Place, 'service' | 'slot'>): [string, string][] {
+    return [...this.users.keys()].map((name) => [name, String(this.#sharedSlot(subject, subject.service))]);
+  }
+
+  #sharing(places: readonly Place[], subject: Pick<Place, 'service' | 'slot'>): Place[] {
+    const slot = this.#sharedSlot(subject, subject.service);
+    return places.filter((place) => this.#sharedSlot(place, subject.service) === slot);
+  }
+
+  /** `asker`: the service that looks for data. */
+  #sharedSlot({ service, slot }: Pick<Place, 'service' | 'slot'>, asker: string): number {
+    this.#apart ??= this.#apartNow();
+    let least = this.#leastWriters.get(asker);
+    if (least === undefined) this.#leastWriters.set(asker, (least = this.#leastWritersFor(asker)));
+    return slot < least || this.#apart.has(service) ? slot : 0;
+  }
+
+  #apartNow(): ReadonlySet<string> {
+    const apart = new Set([...this.users].filter(([, { isApart }]) => isApart).map(([name]) => name));
+    // Replicas with data on several nodes have shown that each has its own.
+    for (const [name, places] of Map.groupBy(this.data, ({ service }) => service))
+      if (new Set(places.map(({ node }) => node)).size > 1) apart.add(name);
+    return apart;
+  }
+
+  #leastWritersFor(asker: string): number {
+    const writers = [...this.users].filter(([, { replicas, writes }]) => writes && replicas > 0);
+    const running = writers.filter(([, { isJob }]) => !isJob);
+    const least = Math.min(...running.map(([, { replicas }]) => replicas));
+    if (running.some(([name]) => name !== asker)) return least;
+    const left = Map.groupBy(
+      this.data.filter(({ service }) => service !== asker),
+      ({ service }) => service,
+    );
+    if (left.size > 0) return Math.min(least, ...[...left.values()].map((places) => 1 + Math.max(...places.map(({ slot }) => slot))));
+    return running.length > 0 ? least : Math.min(...writers.map(([, { replicas }]) => replicas));
+  }
+}
+
+function apartAt(places: readonly Place[]): SharedHome {
+  return { apart: places.map((place) => `${nameOf(place)} on ${place.node}`) };
+}
+
+function homeAt(place: Place | undefined): { node: string; volume: string } | undefined {
+  return place && { node: place.node, volume: nameOf(place) };
+}
+
+function nameOf({ service, slot }: Pick<Place, 'service' | 'slot'>): string {
+  return `${service}/${slot}`;
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,23 @@
+// Ends a websocket whose other side has disappeared without closing it.
+// Guarantees: ends it within about a minute. A side that does not read for a while, such as a client behind a pager, loses nothing.
+// Both sides must call this, with `autoPong: false`: each receives the pings of the other one. `ws` would end a connection on which 60
+// answers to them wait for a side that does not read.
+import type { WebSocket } from 'ws';
+import { contain } from '#platform/exceptions.ts';
+
+const pingEveryMs = 20_000;
+const mostSilent = 3;
+
+export function endSilent(channel: WebSocket): void {
+  let silent = 0;
+  const heard = (): void => void (silent = 0);
+  const look = (): void => {
+    // A side that does not read receives no pings. The connection then ends when its own ping can't be sent.
+    if (channel.isPaused) heard();
+    else if (++silent === mostSilent) return channel.terminate();
+    channel.ping();
+  };
+  const checks = setInterval(contain('api_channel', { destroy: () => channel.terminate() }, look), pingEveryMs);
+  channel.on('message', heard).on('ping', heard).on('pong', heard);
+  channel.once('close', () => clearInterval(checks));
+}

@@ -1,0 +1,95 @@
+// /healthz, /readyz and /metrics of a program, over plain HTTP.
+// Guarantees: slow connections are closed. /healthz fails only if a restart would help, /readyz if the
+// program cannot do its work.
+// Callers must: listen on an address that only trusted readers can reach.
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { collectDefaultMetrics, Counter, Registry } from 'prom-client';
+import { PhotonError } from '#model/errors.ts';
+import { containEach, exceptionCounts } from '#platform/exceptions.ts';
+import { startListening } from './listen.ts';
+import type { Log } from '#platform/ports.ts';
+
+export interface ServeOptions {
+  /** `host:port`, `[v6]:port`, or `:port` for all addresses. */
+  listen: string;
+  registry: Pick<Registry, 'metrics' | 'contentType'>;
+  log: Log;
+  /** The problem as a sentence, or undefined if there is none. */
+  unhealthy: () => string | undefined;
+  unready: () => string | undefined | Promise<string | undefined>;
+  start?: typeof startListening;
+}
+
+export interface HealthServer {
+  /** The actual address: for port 0 the kernel chose the port. */
+  address: { host: string; port: number };
+  close(): Promise<void>;
+}
+
+/** The default precision samples the event loop a hundred times a second, which is most of an idle program's load. */
+const eventLoopLagEveryMs = 250;
+
+/** A registry with the default process metrics and the number of exceptions. */
+export function createRegistry(): Registry {
+  const registry = new Registry();
+  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: eventLoopLagEveryMs });
+  const exceptions: Counter<'what'> = new Counter({
+    name: 'photoncloud_exceptions_total',
+    help: 'Faults in the program itself, by what they ended. `program`: the program continued after them.',
+    labelNames: ['what'],
+    registers: [registry],
+    collect: () => {
+      exceptions.reset();
+      for (const [what, count] of exceptionCounts()) exceptions.inc({ what }, count);
+    },
+  });
+  return registry;
+}
+
+export function parseListen(listen: string): { host: string; port: number } {
+  const at = listen.lastIndexOf(':');
+  const host = listen.slice(0, at).replace(/^\[|\]$/g, '');
+  const port = Number(listen.slice(at + 1));
+  if (at < 0 || !Number.isInteger(port) || port < 0 || port > 65_535) {
+    throw new PhotonError('invalid_argument', `invalid listen address '${listen}'`, { expected: 'host:port, such as 127.0.0.1:9101' });
+  }
+  return { host: host === '' ? '::' : host, port };
+}
+
+export async function serveHealth(options: ServeOptions): Promise<HealthServer> {
+  const onRequest = (request: IncomingMessage, response: ServerResponse): unknown => {
+    const answer = (status: number, body: string, type = 'text/plain; charset=utf-8'): void => {
+      response.writeHead(status, { 'content-type': type }).end(body);
+    };
+    const verdict = (problem: string | undefined): void => answer(problem === undefined ? 200 : 503, `${problem ?? 'ok'}\n`);
+    if (request.method !== 'GET' && request.method !== 'HEAD') return answer(405, 'only GET\n');
+    const path = (request.url ?? '/').split('?')[0];
+    if (path === '/healthz') return verdict(options.unhealthy());
+    if (path === '/readyz') return Promise.resolve(options.unready()).then(verdict, (thrown: unknown) => verdict(String(thrown)));
+    if (path !== '/metrics') return answer(404, 'known: /healthz /readyz /metrics\n');
+    return options.registry.metrics().then(
+      (body) => answer(200, body, options.registry.contentType),
+      (thrown: unknown) => {
+        options.log.error({ err: thrown }, 'could not collect metrics');
+        answer(500, 'could not collect metrics\n');
+      },
+    );
+  };
+  const limits = { headersTimeout: 5000, requestTimeout: 10_000, keepAliveTimeout: 5000 };
+  const server = createServer(limits, containEach('health_request', onRequest));
+  await (options.start ?? startListening)(server, parseListen(options.listen), {
+    where: options.listen,
+    next: 'Free the port, or set another address in [health] listen',
+  });
+  const { address, port } = server.address() as AddressInfo;
+  options.log.info({ address, port }, 'serving health and metrics');
+  return { address: { host: address, port }, close: () => closed(server) };
+}
+
+function closed(server: Server): Promise<void> {
+  return new Promise((resolve) => {
+    server.close(() => resolve());
+    server.closeAllConnections();
+  });
+}

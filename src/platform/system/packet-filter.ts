@@ -1,0 +1,117 @@
+// Runs the tools of the machine's packet filter and its routes. All agents share the family `inet`, each with its own table.
+// Guarantees: reads and changes only the named table, and the route of virtual addresses.
+import { PhotonError } from '#model/errors.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import { tablePrefix } from '#plan/node/packet-filter/packet-filter.ts';
+import { trustedUsers } from '#plan/node/packet-filter/rules.ts';
+import { afterFailure, type Backoff, crashBackoff } from '#plan/shared/backoff.ts';
+import type { Clock } from '#platform/ports.ts';
+import { systemRandom } from '#platform/random.ts';
+import { keepRunning } from '#platform/time/periodic.ts';
+import { followTool, runTool } from './exec.ts';
+
+const noTable = /No such file or directory/;
+const noRoute = /No such process/;
+/** Two programs that undo each other's changes must not keep this machine busy. */
+const reportEveryMs = 1000;
+
+interface Listed {
+  nftables: { table?: { name: string } }[];
+}
+
+async function run(
+  name: 'nft' | 'ip' | 'unshare',
+  args: readonly string[],
+  input?: string,
+): Promise<{ out: string; error: string | undefined }> {
+  const { status, out, error } = await runTool(name, args, input);
+  return { out, error: status === 0 ? undefined : error };
+}
+
+function failure(tool: string, text: string): PhotonError {
+  if (/not permitted/.test(text))
+    return new PhotonError('filter_failed', 'this user may not use the packet filter', { next: 'Run the program as root' });
+  // The first line has the cause, the others quote the rules.
+  return new PhotonError('filter_failed', `${tool} failed: ${text.trim().split('\n')[0] ?? ''}`, { next: nextStep('isolation_off') });
+}
+
+/** The table as the kernel lists it; undefined if it does not exist. The same rules always give the same text. */
+export async function listTable(table: string): Promise<string | undefined> {
+  const { out, error } = await run('nft', ['-j', 'list', 'table', 'inet', table]);
+  if (error !== undefined && noTable.test(error)) return undefined;
+  if (error !== undefined) throw failure('nft', error);
+  return normalized(out);
+}
+
+/**
+ * What `listTable` returns after this script, if no other program changes the table. The script runs in an empty network namespace.
+ * @throws PhotonError `filter_failed`, also if this process may not create a namespace.
+ */
+export async function expectedTable(table: string, script: string): Promise<string> {
+  // `nft --echo` would need no namespace, but nft 1.0.6 prints garbage for sets of concatenated intervals.
+  const { out, error } = await run('unshare', ['--net', 'sh', '-c', 'nft -f - && exec nft -j list table inet "$0"', table], script);
+  if (error !== undefined) throw failure('nft', error);
+  return normalized(out);
+}
+
+/** Without what differs between two writes of the same rules: handles, and the order of elements. */
+function normalized(listing: string): string {
+  const normalize = (key: string, value: unknown): unknown => {
+    if (key === 'handle') return undefined;
+    return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
+  };
+  return JSON.stringify(JSON.parse(listing, normalize));
+}
+
+/** Runs a script for `nft -f` in one transaction. */
+export async function applyRules(script: string): Promise<void> {
+  const { error } = await run('nft', ['-f', '-'], script);
+  if (error !== undefined) throw failure('nft', error);
+}
+
+/** Lets a user reach what sidecars reach. Without the table, or without a packet filter, nothing refuses that user. */
+export async function trustUser(table: string, uid: number): Promise<void> {
+  await run('nft', ['add', 'element', 'inet', table, trustedUsers, `{ ${uid} }`]).catch(() => undefined);
+}
+
+export async function removeTable(table: string): Promise<void> {
+  const { error } = await run('nft', ['delete', 'table', 'inet', table]);
+  if (error !== undefined && !noTable.test(error)) throw failure('nft', error);
+}
+
+/** Makes all addresses of the network local, so that a process can listen at them. */
+export async function addLocalRange(range: string): Promise<void> {
+  const { error } = await run('ip', ['route', 'replace', 'local', range, 'dev', 'lo']);
+  if (error !== undefined) throw failure('ip', error);
+}
+
+/** Keeps the route if a table of another agent is left. */
+export async function removeLocalRange(range: string, table: string): Promise<void> {
+  const { out, error } = await run('nft', ['-j', 'list', 'tables']);
+  if (error !== undefined) throw failure('nft', error);
+  const names = (JSON.parse(out) as Listed).nftables.map((one) => one.table?.name ?? '');
+  if (names.some((name) => name !== table && name.startsWith(tablePrefix))) return;
+  const removed = await run('ip', ['route', 'del', 'local', range, 'dev', 'lo']);
+  if (removed.error !== undefined && !noRoute.test(removed.error)) throw failure('ip', removed.error);
+}
+
+/** Calls `onRemoval` when any program, also this one, removes or replaces the table: at once, then at most once a second. */
+export function watchTable(clock: Clock, table: string, onRemoval: () => void): { cancel(): void } {
+  const closing = new AbortController();
+  const { signal } = closing;
+  const report = async (removals: string[]): Promise<void> => {
+    if (!removals.some((line) => line.endsWith(` ${table}`))) return;
+    onRemoval();
+    await clock.sleep(reportEveryMs, signal);
+  };
+  const follow = async (): Promise<void> => {
+    for (let ended: Backoff | undefined; ; ) {
+      // Ends at once if this user may not use the packet filter.
+      await followTool('nft', ['monitor', 'destroy', 'tables'], signal, report);
+      ended = afterFailure(crashBackoff, ended, clock.monotonic(), systemRandom.next());
+      await clock.sleep(ended.retryAt - clock.monotonic(), signal);
+    }
+  };
+  keepRunning(clock, signal, 'packet_filter', follow);
+  return { cancel: () => closing.abort() };
+}

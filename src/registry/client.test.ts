@@ -1,0 +1,285 @@
+// The client against normal and hostile registries, in this process.
+import assert from 'node:assert/strict';
+import { createHash, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import { type AddressInfo, connect, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, beforeEach, test } from 'node:test';
+import { patienceMs } from '#e2e/harness/scratch.ts';
+import { createAuthorities } from '#pki/ca/authority.ts';
+import { issueServerCertificate } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { isSignedBy } from './cosign.ts';
+import { RegistryClient } from './client.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'photoncloud-registry-'));
+const servers = new Set<Server & { closeAllConnections(): void }>();
+after(() => {
+  for (const server of servers) {
+    server.closeAllConnections();
+    server.close();
+  }
+  rmSync(directory, { recursive: true });
+});
+
+const secret = 'open sesame';
+const [one, two] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
+const manifestType = 'application/vnd.oci.image.manifest.v1+json';
+/** `METHOD URL authorization` of all requests of a test. */
+let requests: string[] = [];
+beforeEach(() => {
+  requests = [];
+});
+
+type Answers = (request: IncomingMessage, response: ServerResponse) => unknown;
+
+/** Returns `127.0.0.1:PORT`. */
+async function serve(answers: Answers, create: (listener: RequestListener) => Server = createServer): Promise<string> {
+  const server = create((request, response) => {
+    requests.push(`${request.method} ${request.url} ${request.headers.authorization ?? '-'}`);
+    answers(request, response);
+  }) as Server & { closeAllConnections(): void };
+  servers.add(server);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function clientOf(logins: object = {}, timeoutMs = patienceMs): RegistryClient {
+  writeFileSync(join(directory, 'config.json'), JSON.stringify({ auths: logins }));
+  return new RegistryClient({ configDirectory: directory, certificatesDirectory: join(directory, 'certs.d'), timeoutMs });
+}
+
+const passwordLogin = { auth: Buffer.from(`ops:${secret}`).toString('base64') };
+const withDigest =
+  (digest: string): Answers =>
+  (_, response) =>
+    response.writeHead(200, { 'docker-content-digest': digest }).end();
+
+test('a tag has the digest that the registry names, or that of its manifest', async () => {
+  const registry = await serve(withDigest(one));
+  assert.equal(await clientOf().digestOf(`${registry}/team/app:1`), `${registry}/team/app@${one}`);
+  assert.deepEqual(requests, ['HEAD /v2/team/app/manifests/1 -']);
+  const text = '{"schemaVersion":2}';
+  const silent = await serve((_, response) => response.writeHead(200, { 'content-type': manifestType }).end(text));
+  const digest = createHash('sha256').update(text).digest('hex');
+  assert.equal(await clientOf().digestOf(`${silent}/app`), `${silent}/app@sha256:${digest}`);
+});
+
+test('a private registry gets the login by password, or as a token of the service that it names', async () => {
+  const basic = await serve((request, response) =>
+    request.headers.authorization === `Basic ${passwordLogin.auth}`
+      ? withDigest(one)(request, response)
+      : response.writeHead(401, { 'www-authenticate': 'Basic realm="x"' }).end(),
+  );
+  assert.equal(await clientOf({ [basic]: passwordLogin }).digestOf(`${basic}/app:1`), `${basic}/app@${one}`);
+
+  const tokens = await serve((request, response) => {
+    let body = '';
+    request.on('data', (part: Buffer) => (body += String(part)));
+    request.on('end', () => {
+      requests.push(body);
+      response.end('{"token":"pass"}');
+    });
+  });
+  const bearer = await serve((request, response) =>
+    request.headers.authorization === 'Bearer pass'
+      ? withDigest(two)(request, response)
+      : response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${tokens}/token?a=b",service="images",scope="all"` }).end(),
+  );
+  requests = [];
+  const scope = 'service=images&scope=repository%3Ateam%2Fapp%3Apull';
+  assert.equal(await clientOf({ [bearer]: passwordLogin }).digestOf(`${bearer}/team/app:1`), `${bearer}/team/app@${two}`);
+  assert.equal(requests[1], `GET /token?a=b&${scope} Basic ${passwordLogin.auth}`);
+  requests = [];
+  assert.equal(await clientOf({ [bearer]: { identitytoken: 'refresh' } }).digestOf(`${bearer}/team/app:1`), `${bearer}/team/app@${two}`);
+  assert.deepEqual(requests.slice(1, 3), [
+    'POST /token?a=b -',
+    `${scope}&refresh_token=refresh&grant_type=refresh_token&client_id=photoncloud`,
+  ]);
+});
+
+test('the target of a redirect gets no login', async () => {
+  const other = await serve(withDigest(one));
+  const first = await serve((request, response) =>
+    request.headers.authorization === undefined
+      ? response.writeHead(401, { 'www-authenticate': 'Basic' }).end()
+      : response.writeHead(307, { location: `http://${other}/elsewhere` }).end(),
+  );
+  assert.equal(await clientOf({ [first]: passwordLogin, [other]: passwordLogin }).digestOf(`${first}/app:1`), `${first}/app@${one}`);
+  assert.deepEqual(requests.slice(-1), ['HEAD /elsewhere -']);
+
+  const asking = await serve((_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end());
+  const leading = await serve((_, response) => response.writeHead(307, { location: `http://${asking}/` }).end());
+  await assert.rejects(clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`), /requires a login/);
+  assert.ok(requests.filter((request) => request.includes('HEAD / ')).every((request) => request.endsWith(' -')));
+});
+
+test('a registry needs a certificate of a known CA; certs.d adds CAs, as for Docker', async () => {
+  const authorities = createAuthorities({ clusterId: 'demo', now: Date.now() });
+  const key = generateKey();
+  const names = { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now: Date.now() };
+  const cert = issueServerCertificate(authorities.issuing, names).certPem + authorities.issuing.certPem;
+  const registry = await serve(withDigest(one), (listener) => createTlsServer({ key: key.privateKeyPem, cert }, listener));
+  mkdirSync(join(directory, 'certs.d', registry), { recursive: true });
+  const foreign = createAuthorities({ clusterId: 'demo', now: Date.now() }).root.certPem;
+  writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), foreign);
+  await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /is unreachable: .*certificate/);
+  writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), authorities.root.certPem);
+  assert.equal(await clientOf().digestOf(`${registry}/app:1`), `${registry}/app@${one}`);
+});
+
+test('a registry is reached through the proxy in HTTPS_PROXY', async (context) => {
+  const authorities = createAuthorities({ clusterId: 'demo', now: Date.now() });
+  const key = generateKey();
+  const names = { dns: ['hub.example'], ips: [], publicKey: key.privateKey, now: Date.now() };
+  const cert = issueServerCertificate(authorities.issuing, names).certPem + authorities.issuing.certPem;
+  const registry = await serve(withDigest(one), (listener) => createTlsServer({ key: key.privateKeyPem, cert }, listener));
+  const tunnels: (string | undefined)[] = [];
+  const proxy = await serve(
+    () => assert.fail('only tunnels are expected'),
+    (listener) =>
+      createServer(listener).on('connect', ({ url }, client) => {
+        tunnels.push(url);
+        const [host, port] = registry.split(':');
+        const tunnel = connect(Number(port), host, () => client.write('HTTP/1.1 200 OK\r\n\r\n'));
+        client
+          .pipe(tunnel)
+          .pipe(client)
+          .on('error', () => tunnel.destroy());
+        tunnel.on('error', () => client.destroy());
+      }),
+  );
+  mkdirSync(join(directory, 'certs.d', 'hub.example'), { recursive: true });
+  writeFileSync(join(directory, 'certs.d', 'hub.example', 'ca.crt'), authorities.root.certPem);
+  process.env['HTTPS_PROXY'] = `http://${proxy}`;
+  context.after(() => delete process.env['HTTPS_PROXY']);
+  assert.equal(await clientOf().digestOf('hub.example/app:1'), `hub.example/app@${one}`);
+  assert.deepEqual(tunnels, ['hub.example:443']);
+});
+
+test('every answer of a hostile registry ends in an error without its text and without secrets, in time', async () => {
+  const evil = 'evil text';
+  const flood =
+    (pauseMs: number): Answers =>
+    (request, response) => {
+      response.writeHead(200, { 'content-type': manifestType });
+      if (request.method === 'HEAD') return void response.end();
+      const timer = setInterval(() => response.write(evil.repeat(pauseMs === 0 ? 100_000 : 1)), pauseMs);
+      response.on('close', () => clearInterval(timer));
+    };
+  const cases: [what: string, answers: Answers, expected: RegExp, timeoutMs?: number][] = [
+    ['silence', () => undefined, /did not answer within 1 s$/, 1000],
+    ['a slow trickle', flood(20), /did not answer within 1 s$/, 1000],
+    ['an endless answer', flood(0), /is unreachable: the response is too long$/],
+    ['a cut connection', (request) => request.socket.destroy(), /is unreachable: /],
+    ['endless headers', (_, response) => response.writeHead(200, { x: evil.repeat(10_000) }).end(), /is unreachable: /],
+    [
+      'a start page',
+      (_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end(evil),
+      /does not answer like a registry$/,
+    ],
+    ['an invalid digest', withDigest('sha256:../../evil'), /does not answer like a registry$/],
+    ['endless redirects', (_, response) => response.writeHead(302, { location: '/again' }).end(), /redirects too often$/],
+    ['a redirect without a target', (_, response) => response.writeHead(302).end(), /missing or unsafe$/],
+    ['a redirect to plain HTTP', (_, response) => response.writeHead(302, { location: 'http://10.0.0.1/' }).end(), /missing or unsafe$/],
+    ['no challenge', (_, response) => response.writeHead(401).end(evil), /requires a login, or another one, for app$/],
+    ['endless challenges', (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(evil), /requires a login/],
+    [
+      'an unsafe token service',
+      (_, response) => response.writeHead(401, { 'www-authenticate': 'Bearer realm="http://10.0.0.1/"' }).end(),
+      /token service whose address is missing or unsafe$/,
+    ],
+    [
+      'a token that is none',
+      (request, response) =>
+        request.url === '/token'
+          ? response.end(`{"token":"a\\r\\n${evil}"}`)
+          : response.writeHead(401, { 'www-authenticate': 'Bearer realm="/token"' }).end(),
+      /requires a login/,
+    ],
+    ['no such image', (_, response) => response.writeHead(404).end(evil), /has no such image of app$/],
+    ['a fault', (_, response) => response.writeHead(503).end(evil), /answered 503$/],
+  ];
+  const registries = await Promise.all(cases.map(([, answers]) => serve(answers)));
+  const logins = Object.fromEntries(registries.map((registry) => [registry, passwordLogin]));
+  const clients = cases.map(([, , , timeoutMs]) => clientOf(logins, timeoutMs));
+  await Promise.all(
+    cases.map(async ([what, , expected], at) => {
+      const registry = registries[at];
+      const error = await (clients[at] as RegistryClient).digestOf(`${registry}/app:1`).then(
+        (digest) => assert.fail(`${what}: ${digest}`),
+        (thrown: Error) => thrown,
+      );
+      assert.match(error.message, expected, what);
+      for (const text of [evil, secret, passwordLogin.auth]) assert.ok(!error.message.includes(text), what);
+    }),
+  );
+});
+
+function payloadOf(digest: string): string {
+  const critical = {
+    identity: { 'docker-reference': 'team/app' },
+    image: { 'docker-manifest-digest': digest },
+    type: 'cosign container image signature',
+  };
+  return JSON.stringify({ critical, optional: null });
+}
+
+/** A registry with the signatures of image `one`. */
+function signed(...signatures: { payload: string; signature: string }[]): Promise<string> {
+  const blobs = new Map(signatures.map(({ payload }) => [`sha256:${createHash('sha256').update(payload).digest('hex')}`, payload]));
+  const layers = signatures.map(({ payload, signature }) => ({
+    digest: `sha256:${createHash('sha256').update(payload).digest('hex')}`,
+    annotations: { 'dev.cosignproject.cosign/signature': signature },
+  }));
+  return serve(({ url = '' }, response) => {
+    const blob = blobs.get(url.split('/').at(-1) ?? '');
+    if (url === `/v2/app/manifests/${one.replace(':', '-')}.sig`) response.end(JSON.stringify({ layers: [null, {}, ...layers] }));
+    else if (blob === undefined) response.writeHead(404).end();
+    else response.end(blob);
+  });
+}
+
+test('an image is signed if a key has signed a payload with its digest', async () => {
+  const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const [own, foreign] = [keyPair(), keyPair()];
+  const signatureOf = (key: KeyObject, payload: string) => ({
+    payload,
+    signature: sign('sha256', Buffer.from(payload), key).toString('base64'),
+  });
+  const isSigned = async (registry: string, digest = one): Promise<boolean> => {
+    const found = await clientOf().signaturesOf(`${registry}/app@${digest}`);
+    return found.some((signature) => isSignedBy([foreign.publicKey, own.publicKey], digest, signature));
+  };
+  const good = signatureOf(own.privateKey, payloadOf(one));
+  const other = signatureOf(keyPair().privateKey, payloadOf(one));
+  assert.equal(await isSigned(await signed(other, good)), true);
+  assert.equal(await isSigned(await signed(good), two), false, 'no signatures');
+  assert.equal(await isSigned(await signed(other)), false, 'another key');
+  assert.equal(await isSigned(await signed(signatureOf(own.privateKey, payloadOf(two)))), false, 'the signature of another image');
+  assert.equal(await isSigned(await signed({ ...good, payload: `${good.payload} ` })), false, 'a changed payload');
+  for (const signature of ['', 'AAAA', '%']) assert.equal(await isSigned(await signed({ ...good, signature })), false);
+  for (const payload of ['', '[]', '{"critical":null}', '{"critical":{"image":null}}'])
+    assert.equal(await isSigned(await signed(signatureOf(own.privateKey, payload))), false);
+});
+
+test('the ports of an image are those of its Linux configuration', async () => {
+  const config = { config: { ExposedPorts: { '9000/tcp': {}, '53/udp': {}, '8123': {} } } };
+  const answers = new Map<string, unknown>([
+    [
+      '/v2/app/manifests/1',
+      { manifests: [null, { digest: two, platform: { os: 'windows' } }, { digest: one, platform: { os: 'linux' } }] },
+    ],
+    [`/v2/app/manifests/${one}`, { config: { digest: two } }],
+    [`/v2/app/blobs/${two}`, config],
+    ['/v2/app/manifests/2', { config: { digest: two } }],
+    ['/v2/app/manifests/3', { manifests: [{ digest: one, platform: null }], config: null }],
+  ]);
+  const registry = await serve(({ url = '' }, response) => response.end(JSON.stringify(answers.get(url))));
+  const ports = await Promise.all(['1', '2', '3'].map((tag) => clientOf().exposedPortsOf(`${registry}/app:${tag}`)));
+  assert.deepEqual(ports, [[8123, 9000], [8123, 9000], []]);
+});

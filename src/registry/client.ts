@@ -1,0 +1,229 @@
+// Asks registries about images, with the logins and CAs of this machine's Docker configuration.
+// Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login goes only to its
+// registry and to the token service that this registry names. No error contains a secret or a text of the registry.
+import { createHash } from 'node:crypto';
+import { readdir, readFile } from 'node:fs/promises';
+import { Agent } from 'node:https';
+import { join } from 'node:path';
+import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
+import { urlToHttpOptions } from 'node:url';
+import { type ErrorCode, PhotonError } from '#model/errors.ts';
+import { type ImageSignature, listedSignatures, signatureTagOf } from './cosign.ts';
+import { type ImageReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { type RegistryLogin, registryOf } from './login-for-image.ts';
+import {
+  addressOf,
+  challengeOf,
+  exposedPortsIn,
+  isDigest,
+  isLoopback,
+  isValidReference,
+  manifestTypes,
+  nextAddress,
+  nextDigest,
+  tokenIn,
+} from './protocol.ts';
+import { type Answer, exchange } from '#platform/net/http-request.ts';
+import type { Registries } from '#platform/ports.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { dockerConfigDirectory, findLogin } from './logins.ts';
+
+export interface RegistryOptions {
+  /** Directory of the Docker configuration with the logins; default: that of the current user. */
+  configDirectory?: string;
+  /** Has a directory for each registry with a CA of its own, as for Docker. */
+  certificatesDirectory?: string;
+  /** For a whole question; default 5 s. */
+  timeoutMs?: number;
+}
+
+const largestAnswer = 4_000_000;
+/** Requests for one answer: redirects, and the one without a login. */
+const mostRequests = 6;
+const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
+
+export class RegistryClient implements Registries {
+  readonly #configDirectory: string;
+  readonly #certificatesDirectory: string;
+  readonly #timeoutMs: number;
+  /** By the registry's own CAs, as text: a context takes 60 ms of processor time. */
+  readonly #contexts = new Map<string, SecureContext>();
+
+  constructor(options: RegistryOptions = {}) {
+    this.#configDirectory = options.configDirectory ?? dockerConfigDirectory();
+    this.#certificatesDirectory = options.certificatesDirectory ?? '/etc/docker/certs.d';
+    this.#timeoutMs = options.timeoutMs ?? 5000;
+  }
+
+  async digestOf(image: string): Promise<string> {
+    const { name, tag } = referenceOf(image);
+    const repository = await this.#open(image);
+    const head = await repository.read('HEAD', `manifests/${tag}`);
+    const digest = head.headers['docker-content-digest'];
+    if (isDigest(digest)) return `${name}@${digest}`;
+    const { headers, text } = await repository.read('GET', `manifests/${tag}`);
+    // A web server may answer anything with its start page.
+    if (!manifestTypes.includes(headers['content-type'] ?? '')) throw repository.problem('does not answer like a registry');
+    return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
+  }
+
+  /** The TCP ports that an image declares with EXPOSE. */
+  async exposedPortsOf(image: string): Promise<number[]> {
+    const { digest, tag } = referenceOf(image);
+    const repository = await this.#open(image);
+    let { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
+    // A list of manifests, a manifest, and the configuration.
+    for (let next = nextDigest(text), left = 2; next && left > 0; next = nextDigest(text), left--)
+      ({ text } = await repository.read('GET', `${next.kind}/${next.digest}`));
+    return exposedPortsIn(text);
+  }
+
+  /** The signatures of an image that is named by its digest. */
+  async signaturesOf(image: string): Promise<ImageSignature[]> {
+    const repository = await this.#open(image);
+    const found = await repository
+      .read('GET', `manifests/${signatureTagOf(referenceOf(image).digest ?? '')}`)
+      .catch((error: PhotonError) => {
+        if (error.code === 'not_found') return undefined;
+        throw error;
+      });
+    const signatures: ImageSignature[] = [];
+    for (const { payloadDigest, signature } of listedSignatures(found?.text ?? ''))
+      signatures.push({ payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature });
+    return signatures;
+  }
+
+  async #open(image: string): Promise<Repository> {
+    const host = registryHostOf(image);
+    const reference = referenceOf(image);
+    const own = await this.#ownCas(host);
+    const address = isValidReference(reference) ? addressOf(host, own !== '') : undefined;
+    if (!address) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
+    const untilMs = performance.now() + this.#timeoutMs;
+    const abort = new AbortController();
+    const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
+    const { login } = await findLogin(registryOf(image), this.#configDirectory, abort.signal).finally(cancel);
+    return new Repository({ host, address, reference, login, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs });
+  }
+
+  /** Certificates of the CAs that only this registry uses; empty if there are none. */
+  async #ownCas(host: string): Promise<string> {
+    const directory = join(this.#certificatesDirectory, host);
+    const names = await readdir(directory).catch(() => []);
+    const files = names.filter((name) => name.endsWith('.crt')).sort();
+    return (await Promise.all(files.map((name) => readFile(join(directory, name), 'utf8').catch(() => '')))).join('\n');
+  }
+
+  #contextOf(own: string): SecureContext {
+    const context = this.#contexts.get(own) ?? createSecureContext({ ca: [...knownCas(), ...(own === '' ? [] : [own])] });
+    this.#contexts.set(own, context);
+    return context;
+  }
+}
+
+/** Those of Node.js and those of the machine, which Docker trusts. */
+function knownCas(): string[] {
+  return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
+}
+
+/** Uses the proxy in HTTPS_PROXY, except on loopback and for the hosts in NO_PROXY. */
+function agentFor(url: URL): Agent {
+  return new Agent({ proxyEnv: isLoopback(url.host) ? {} : process.env });
+}
+
+interface RepositoryOptions {
+  host: string;
+  address: URL;
+  reference: ImageReference;
+  login: RegistryLogin | undefined;
+  /** For TLS. */
+  context: () => SecureContext;
+  timeoutMs: number;
+  untilMs: number;
+}
+
+/** A repository of a registry, for one question. */
+class Repository {
+  readonly #options: RepositoryOptions;
+  #authorization: string | undefined;
+
+  constructor(options: RepositoryOptions) {
+    this.#options = options;
+  }
+
+  /** Rejects unless the answer has status 200; with `not_found` for 404. */
+  async read(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
+    const { address, reference } = this.#options;
+    let at = new URL(`${reference.path}/${what}`, address);
+    let authorization = this.#authorization;
+    for (let sent = 0; sent < mostRequests; sent++) {
+      const answer = await this.#send(at, method, {
+        accept: manifestTypes.join(', '),
+        ...(authorization !== undefined && { authorization }),
+      });
+      if (redirects.has(answer.status)) {
+        const next = nextAddress(at, answer.headers.location);
+        if (!next) throw this.problem('redirects to an address that is missing or unsafe');
+        if (next.origin !== at.origin) authorization = undefined;
+        at = next;
+      } else if (answer.status === 401 && authorization === undefined) {
+        const isOwn = at.origin === address.origin;
+        authorization = await this.#authorize(at, answer.headers['www-authenticate'], isOwn);
+        if (isOwn) this.#authorization = authorization;
+      } else if (answer.status === 200) return answer;
+      else throw this.#refusal(answer.status);
+    }
+    throw this.problem('redirects too often');
+  }
+
+  /** The header that a challenge asks for. The target of a redirect gets no login. */
+  async #authorize(at: URL, header: string | undefined, isOwn: boolean): Promise<string> {
+    const challenge = challengeOf(header);
+    const login = isOwn ? this.#options.login : undefined;
+    const basic = login && 'username' in login && `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`;
+    if (challenge?.scheme === 'bearer') {
+      const service = nextAddress(at, challenge.realm);
+      if (!service) throw this.problem('names a token service whose address is missing or unsafe');
+      const query = { service: challenge.service ?? '', scope: `repository:${this.#options.reference.path}:pull` };
+      const answer = await (login && 'identitytoken' in login
+        ? this.#refresh(service, { ...query, refresh_token: login.identitytoken })
+        : this.#request(service, query, basic ? { authorization: basic } : {}));
+      const token = answer.status === 200 ? tokenIn(answer.text) : undefined;
+      if (token !== undefined) return `Bearer ${token}`;
+    } else if (basic) return basic;
+    throw this.#refusal(401);
+  }
+
+  #request(service: URL, query: Record<string, string>, headers: Record<string, string>): Promise<Answer> {
+    for (const [name, value] of Object.entries(query)) service.searchParams.set(name, value);
+    return this.#send(service, 'GET', headers);
+  }
+
+  #refresh(service: URL, query: Record<string, string>): Promise<Answer> {
+    const form = new URLSearchParams({ ...query, grant_type: 'refresh_token', client_id: 'photoncloud' });
+    return this.#send(service, 'POST', { 'content-type': 'application/x-www-form-urlencoded' }, String(form));
+  }
+
+  async #send(url: URL, method: string, headers: Record<string, string>, body?: string): Promise<Answer> {
+    const { context, timeoutMs, untilMs } = this.#options;
+    const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), largestAnswer };
+    try {
+      const tls = url.protocol === 'https:' && { secureContext: context(), agent: agentFor(url) };
+      return await exchange({ ...urlToHttpOptions(url), method, headers, ...tls }, bounds, body);
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException;
+      if (code !== 'ETIMEDOUT') throw this.problem(`is unreachable: ${message}`);
+      throw this.problem(`did not answer within ${timeoutMs / 1000} s`, 'timeout');
+    }
+  }
+
+  problem(problem: string, code: ErrorCode = 'image_missing'): PhotonError {
+    return new PhotonError(code, `the registry ${this.#options.host} ${problem}`);
+  }
+
+  #refusal(status: number): PhotonError {
+    const { path } = this.#options.reference;
+    if (status === 404) return this.problem(`has no such image of ${path}`, 'not_found');
+    return this.problem(status === 401 || status === 403 ? `requires a login, or another one, for ${path}` : `answered ${status}`);
+  }
+}

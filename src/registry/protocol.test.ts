@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isTagged, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { addressOf, challengeOf, isValidReference, nextAddress, tokenIn } from './protocol.ts';
+
+const digest = `sha256:${'0'.repeat(64)}`;
+
+test('image references have a registry, a path, and a tag or digest', () => {
+  for (const [image, host, path, tag, name] of [
+    ['app', 'docker.io', 'library/app', 'latest', 'app'],
+    ['app:1', 'docker.io', 'library/app', '1', 'app'],
+    ['team/app:1', 'docker.io', 'team/app', '1', 'team/app'],
+    ['docker.io/app', 'docker.io', 'library/app', 'latest', 'docker.io/app'],
+    ['ghcr.io/team/app', 'ghcr.io', 'team/app', 'latest', 'ghcr.io/team/app'],
+    ['localhost/app:1', 'localhost', 'app', '1', 'localhost/app'],
+    ['[::1]:5000/team/app:1', '[::1]:5000', 'team/app', '1', '[::1]:5000/team/app'],
+    [`127.0.0.1:5000/app:1@${digest}`, '127.0.0.1:5000', 'app', '1', '127.0.0.1:5000/app'],
+  ] as const) {
+    const reference = referenceOf(image);
+    assert.deepEqual([registryHostOf(image), reference.path, reference.tag, reference.name], [host, path, tag, name], image);
+    assert.ok(isValidReference(reference), image);
+  }
+  assert.deepEqual([`app@${digest}`, `app:1@${digest}`, digest, 'app', 'localhost:5000/app'].map(isTagged), [
+    false,
+    false,
+    false,
+    true,
+    true,
+  ]);
+});
+
+test('no image names another address of its registry', () => {
+  for (const image of ['a/../../admin', 'a//b', 'a?x=1', 'a#b', 'a b', 'A', 'a:b?c', 'a:..', 'a/%2e%2e/b', ''])
+    assert.equal(isValidReference(referenceOf(image)), false, image);
+  for (const host of ['user@evil.example', 'a/b', 'a?b', 'a:b:c', '']) assert.equal(addressOf(host, false), undefined, host);
+});
+
+test('registries use TLS, except on loopback without a CA', () => {
+  for (const [host, hasOwnCa, address] of [
+    ['docker.io', false, 'https://registry-1.docker.io/v2/'],
+    ['ghcr.io', false, 'https://ghcr.io/v2/'],
+    ['127.evil.example', false, 'https://127.evil.example/v2/'],
+    ['localhost:5000', false, 'http://localhost:5000/v2/'],
+    ['[::1]:5000', false, 'http://[::1]:5000/v2/'],
+    ['127.0.0.2:5000', true, 'https://127.0.0.2:5000/v2/'],
+  ] as const)
+    assert.equal(addressOf(host, hasOwnCa)?.href, address);
+});
+
+test('no answer leads from TLS to plain HTTP, or from loopback to plain HTTP elsewhere', () => {
+  const [remote, local] = [new URL('https://hub.example/v2/'), new URL('http://localhost:5000/v2/')];
+  for (const [from, to, address] of [
+    [remote, 'https://cdn.example/x', 'https://cdn.example/x'],
+    [remote, '/other', 'https://hub.example/other'],
+    [remote, 'http://hub.example/x', undefined],
+    [remote, 'http://127.0.0.1:2379/x', undefined],
+    [remote, 'file:///etc/passwd', undefined],
+    [remote, 'https://', undefined],
+    [remote, undefined, undefined],
+    [local, 'http://127.0.0.1:5001/x', 'http://127.0.0.1:5001/x'],
+    [local, 'https://auth.example/', 'https://auth.example/'],
+    [local, 'http://hub.example/x', undefined],
+  ] as const)
+    assert.equal(nextAddress(from, to)?.href, address, String(to));
+});
+
+test('challenges and tokens are read from any text', () => {
+  const bearer = { scheme: 'bearer', realm: 'https://auth.example/token', service: 'images' };
+  assert.deepEqual(challengeOf('Bearer realm="https://auth.example/token",service="images",scope="x"'), bearer);
+  assert.deepEqual(challengeOf('Basic realm="x", bearer service="images", realm="https://auth.example/token"'), bearer);
+  assert.deepEqual(challengeOf('Basic realm="x"'), { scheme: 'basic' });
+  assert.deepEqual(challengeOf('Bearer '), { scheme: 'bearer', realm: '', service: undefined });
+  for (const header of [undefined, '', 'Negotiate']) assert.equal(challengeOf(header), undefined);
+  assert.equal(tokenIn('{"token":"a.b"}'), 'a.b');
+  assert.equal(tokenIn('{"access_token":"a.b"}'), 'a.b');
+  for (const text of ['', '[]', 'null', '{"token":1}', '{"token":"a\\r\\nb: c"}', '{"token":""}']) assert.equal(tokenIn(text), undefined);
+});

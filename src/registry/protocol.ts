@@ -1,0 +1,82 @@
+// What a registry's answers mean (OCI distribution API, Docker token authentication). Pure.
+// Guarantees: any text may be passed. Nothing that a registry answers leads from TLS to plain HTTP, except on loopback.
+import { hubHost, type ImageReference } from '#plan/shared/image.ts';
+
+/** The manifests that engines run: lists for several platforms, and those of one. */
+export const manifestTypes: readonly string[] = [
+  'application/vnd.oci.image.index.v1+json',
+  'application/vnd.docker.distribution.manifest.list.v2+json',
+  'application/vnd.oci.image.manifest.v1+json',
+  'application/vnd.docker.distribution.manifest.v2+json',
+];
+
+export function isDigest(text: unknown): text is string {
+  return typeof text === 'string' && /^sha256:[0-9a-f]{64}$/.test(text);
+}
+
+/** Whether a reference is safe in a URL. Other names exist in no registry. */
+export function isValidReference({ path, tag }: ImageReference): boolean {
+  return path.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) && /^\w[\w.-]{0,127}$/.test(tag);
+}
+
+export function isLoopback(host: string): boolean {
+  return /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/.test(host);
+}
+
+/** The API of a registry; undefined if the host is invalid. `hasOwnCa`: it uses TLS on loopback too. */
+export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
+  if (!/^[a-zA-Z0-9.:[\]-]+$/.test(host)) return undefined;
+  const scheme = isLoopback(host) && !hasOwnCa ? 'http' : 'https';
+  return URL.parse(`${scheme}://${host === hubHost ? `registry-1.${hubHost}` : host}/v2/`) ?? undefined;
+}
+
+/** Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe. */
+export function nextAddress(from: URL, address: string | undefined): URL | undefined {
+  const to = address === undefined ? null : URL.parse(address, from.href);
+  const isSafe = to?.protocol === 'https:' || (to?.protocol === 'http:' && from.protocol === 'http:' && isLoopback(to.host));
+  return to && isSafe ? to : undefined;
+}
+
+/** How a registry wants its callers to identify themselves. */
+export type Challenge = { scheme: 'basic' } | { scheme: 'bearer'; realm: string; service: string | undefined };
+
+export function challengeOf(header: string | undefined): Challenge | undefined {
+  const [, fields] = /\bbearer\s(.*)/i.exec(header ?? '') ?? [];
+  if (fields === undefined) return /\bbasic\b/i.test(header ?? '') ? { scheme: 'basic' } : undefined;
+  const field = (name: string): string | undefined => new RegExp(`\\b${name}="([^"]*)"`, 'i').exec(fields)?.[1];
+  return { scheme: 'bearer', realm: field('realm') ?? '', service: field('service') };
+}
+
+/** The token in an answer of a token service; undefined if it has none that fits into a header. */
+export function tokenIn(text: string): string | undefined {
+  const { access_token: access, token = access } = parsedObject(text) ?? {};
+  return typeof token === 'string' && /^[\x21-\x7e]+$/.test(token) ? token : undefined;
+}
+
+/** Undefined if a text is no JSON object. */
+export function parsedObject(text: string): Record<string, unknown> | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
+  } catch {
+    // The error message would quote the text, which may have a login.
+    return undefined;
+  }
+}
+
+/** The digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest of one. */
+export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; digest: string } | undefined {
+  const { config, manifests } = parsedObject(manifest) ?? {};
+  const listed = (Array.isArray(manifests) ? manifests : []) as ({ digest?: unknown; platform?: { os?: unknown } | null } | null)[];
+  const digest = listed.find((one) => one?.platform?.os === 'linux')?.digest;
+  if (isDigest(digest)) return { kind: 'manifests', digest };
+  const own = (config as { digest?: unknown } | null | undefined)?.digest;
+  return isDigest(own) ? { kind: 'blobs', digest: own } : undefined;
+}
+
+/** The TCP ports that an image declares: from its configuration, or from Docker's answer about a local image. */
+export function exposedPortsIn(configuration: string): number[] {
+  const { Config, config = Config } = parsedObject(configuration) ?? {};
+  const ports = Object.keys((config as { ExposedPorts?: object | null } | null | undefined)?.ExposedPorts ?? {});
+  return ports.flatMap((port) => (/^\d{1,5}(\/tcp)?$/.test(port) ? [Number.parseInt(port)] : [])).sort((a, b) => a - b);
+}

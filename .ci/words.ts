@@ -1,4 +1,5 @@
-// Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions, comments and strings.
+// Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions, comments and strings,
+// and those of its last line in identifiers and JSON keys.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
@@ -7,6 +8,8 @@ const list = 'docs/words.md';
 const rows = [...readFileSync(list, 'utf8').matchAll(/^\| (.+?) \| (.+?) \|$/gm)].slice(1);
 const advice = new Map(rows.flatMap(([, words = '', instead = '']) => words.split(', ').map((word) => [word, instead] as const)));
 const pattern = new RegExp(`\\b(${[...advice.keys()].sort((a, b) => b.length - a.length).join('|')})\\b`, 'gi');
+
+const inNames = new Set(/^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '));
 
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', '*.md', '*.ts', '*.sh', 'schemas/*.json', 'Makefile'], {
   encoding: 'utf8',
@@ -20,6 +23,11 @@ for (const file of files.split('\n')) {
     for (const [word] of proseOf(file, line).matchAll(pattern)) {
       found++;
       process.stdout.write(`${file}:${at + 1}: "${word}": write ${advice.get(word.toLowerCase())}\n`);
+    }
+    for (const name of namesOf(file, line)) {
+      if (!name.split(/_|(?<=[a-z])(?=[A-Z])/).some((word) => inNames.has(word.toLowerCase()))) continue;
+      found++;
+      process.stdout.write(`${file}:${at + 1}: "${name}": use another name\n`);
     }
   });
 }
@@ -40,4 +48,11 @@ function proseOf(file: string, line: string): string {
   const comment = /(?:^|\s)(?:\/\/|\/\*\*|\*)\s(.*)$/.exec(line)?.[1] ?? '';
   const texts = [...line.matchAll(/'(?:[^'\\]|\\.)*'|`(?:[^`\\]|\\.)*`?|"(?:[^"\\]|\\.)*"/g)].map(([text]) => text);
   return [comment, ...texts.filter((text) => text.includes(' '))].join('\n');
+}
+
+/** The identifiers and keys of a line: its words outside of comments and of strings with several words. */
+function namesOf(file: string, line: string): string[] {
+  if (!/\.(ts|json)$/.test(file)) return [];
+  const prose = proseOf(file, line).split('\n');
+  return prose.reduce((rest, text) => rest.replace(text, ''), line).match(/\w+/g) ?? [];
 }

@@ -279,8 +279,8 @@ for (const driver of ['docker', 'process'] as const) {
       bed.host.crashUnit('web-0', 1);
       bed.host.listen('127.0.0.11', 29_000);
       bed.run();
-      const told = async (): Promise<boolean> => (await bed.instance('web-0'))?.reason_code === 'port_taken';
-      await bed.clock.until(told, 60_000, 'the reason');
+      const reported = async (): Promise<boolean> => (await bed.instance('web-0'))?.reason_code === 'port_taken';
+      await bed.clock.until(reported, 60_000, 'the reason');
       assert.equal((await bed.instance('web-0'))?.reason_details?.['port'], app.port);
     }));
 }
@@ -488,12 +488,12 @@ test('a stopped container whose address another one has taken is replaced once, 
     bed.run();
     await bed.assign('web-0');
     await bed.untilState('web-0', 'ready');
-    const [former] = docker.units();
-    docker.foreignAddresses.add(former?.address ?? '');
+    const [previous] = docker.units();
+    docker.foreignAddresses.add(previous?.address ?? '');
     bed.host.crashUnit('web-0', 1);
-    await bed.clock.until(() => docker.units().some(({ id, state }) => id !== former?.id && state === 'running'), 30_000, 'another one');
+    await bed.clock.until(() => docker.units().some(({ id, state }) => id !== previous?.id && state === 'running'), 30_000, 'another one');
     await bed.untilState('web-0', 'ready');
-    assert.notEqual(docker.units()[0]?.address, former?.address);
+    assert.notEqual(docker.units()[0]?.address, previous?.address);
     assert.equal(gate.counts.get('engine.create'), 2);
   }));
 
@@ -662,13 +662,13 @@ test('an instance record that was deleted and restored by hand is updated within
     const assigned = await bed.assign('web-0');
     const { container_id: container } = await bed.untilState('web-0', 'ready');
     const key = keyOf(cluster, 'instance', 'web', 'web-0');
-    const { state: _state, last_heartbeat: _at, container_id: _id, ...former } = (await bed.instance('web-0')) as ServiceInstance;
+    const { state: _state, last_heartbeat: _at, container_id: _id, ...previous } = (await bed.instance('web-0')) as ServiceInstance;
     await bed.delete(key);
     await bed.clock.advance(1000);
     await bed.hand.transact(
       [],
       [
-        { type: 'put', key, value: JSON.stringify({ ...former, state: 'starting' }) },
+        { type: 'put', key, value: JSON.stringify({ ...previous, state: 'starting' }) },
         {
           type: 'put',
           key: keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'),

@@ -135,7 +135,7 @@ class NodeAgent implements Agent {
     const identity = new NodeIdentity({ config, files, clock, log, bundle });
     const mesh = new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, paths, bundle, clock, clusterId });
     const hooks = new Hooks({ prober, files, log, path: paths.hooks, onChange: (name) => this.#runner?.mark(name) });
-    this.#storeOutage = new OutageTimer({ clock, files, path: paths.away, bootId: facts.bootId });
+    this.#storeOutage = new OutageTimer({ clock, files, path: paths.outage, bootId: facts.bootId });
     const mayMove = config.node.follow_address === true;
     this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints: () => this.#storeEndpoints(), mayMove });
     const outputs = new TaskOutputs({ ...interfaces, clusterId, nodeId, onKept: (name) => this.#runner?.mark(name) });
@@ -147,7 +147,7 @@ class NodeAgent implements Agent {
     const drivers = new Set((['docker', 'process'] as const).filter((driver) => interfaces[driver] !== undefined));
     const isBarred = (): boolean => {
       const own = identity.current();
-      return own !== undefined && this.#revocations.judge(own).revoked?.reissue === false;
+      return own !== undefined && this.#revocations.check(own).revoked?.reissue === false;
     };
     this.#desired = new DesiredStateReader({
       clusterId,

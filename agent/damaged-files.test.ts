@@ -45,10 +45,10 @@ const named = (path: string): string => path.replace(/[0-9a-f]{64}/, 'FINGERPRIN
 
 async function survives(path: string, damage: keyof typeof damages): Promise<void> {
   await withBed(async (bed) => {
-    const former = await begin(bed);
+    const previous = await begin(bed);
     const file = bed.host.files.all().find((one) => named(one) === path) ?? assert.fail('it is there');
     const starts = bed.host.starts.length;
-    former.life.end();
+    previous.life.end();
     bed.host.files.damage(file, damages[damage]?.(bed.host.files.read(file) ?? '') ?? 'directory');
     const { ended } = bed.run('node-1', joined);
     await bed.assign('web-1');

@@ -11,7 +11,7 @@ async function events(bed: Bed): Promise<Event[]> {
   return kvs.map(({ value }) => JSON.parse(value) as Event).sort((a, b) => (a.last_at < b.last_at ? -1 : 1));
 }
 
-async function told(bed: Bed, reason: string, count = 1): Promise<Event> {
+async function reported(bed: Bed, reason: string, count = 1): Promise<Event> {
   const find = async () => (await events(bed)).find((event) => event.reason === reason && event.count >= count);
   await bed.clock.until(async () => (await find()) !== undefined, 400_000, `the event ${reason}`);
   return (await find()) as Event;
@@ -23,10 +23,10 @@ test('each step of an instance, from its assignment to its end, is an event', ()
     bed.run();
     await bed.assign('web-0');
     await bed.untilState('web-0', 'ready');
-    const issued = await told(bed, 'certificate_issued');
+    const issued = await reported(bed, 'certificate_issued');
     assert.deepEqual([issued.kind, issued.id, issued.service, issued.by], ['node', 'node-1', 'web', 'agent/node-1']);
     await bed.desire('web-0', 'draining');
-    await told(bed, 'gone');
+    await reported(bed, 'gone');
     const own = (await events(bed)).filter(({ kind, id }) => kind === 'instance' && id === 'web-0').map(({ reason }) => reason);
     assert.deepEqual(own.toSorted(), ['gone', 'image_ready', 'ready', 'started', 'stopped']);
   }));
@@ -37,12 +37,12 @@ test('a crash loop is one counted event with exit code and next restart, and cos
     bed.host.behaviour = () => ({ exitAfterMs: 100, exitCode: 3 });
     bed.run();
     await bed.assign('web-0');
-    const crashed = await told(bed, 'crashed', 3);
+    const crashed = await reported(bed, 'crashed', 3);
     const { output, retry_at: retryAt, failures } = crashed.details ?? {};
     assert.match(String(output), /ends with 3$/);
     assert.match(String(retryAt), /^2\d{3}-/);
     assert.ok(Number(failures) >= 3);
-    await told(bed, 'restarted', 2);
+    await reported(bed, 'restarted', 2);
     const writes = async (): Promise<number> =>
       (await bed.hand.list(`${reportsPrefix(cluster, 'node-1')}events/`)).kvs.reduce((sum, { version }) => sum + version, 0);
     const before = await writes();
@@ -64,7 +64,7 @@ test('after a store outage, the agent reports when the store was lost and restor
     bed.host.crashUnit('web-0', 1);
     await bed.clock.advance(10_000);
     run.client.setPartition('none');
-    const [lost, back, crashed] = [await told(bed, 'store_lost'), await told(bed, 'store_back'), await told(bed, 'crashed')];
+    const [lost, back, crashed] = [await reported(bed, 'store_lost'), await reported(bed, 'store_back'), await reported(bed, 'crashed')];
     assert.ok(Date.parse(lost.last_at) - wentMs < 60_000, lost.last_at);
     assert.ok(lost.last_at < crashed.last_at && crashed.last_at < back.last_at, 'what happened meanwhile is reported too');
   }));
@@ -75,10 +75,10 @@ test('a restarted agent reports what it adopted, and writes no events to a forei
     const first = bed.run();
     await bed.assign('web-0');
     await bed.untilState('web-0', 'ready');
-    await told(bed, 'ready');
+    await reported(bed, 'ready');
     first.life.end();
     const second = bed.run();
-    const started = await told(bed, 'agent_started', 2);
+    const started = await reported(bed, 'agent_started', 2);
     assert.deepEqual(started.details, { adopted: 1 });
     await bed.put(`${clusterPrefix(cluster)}meta`, {
       cluster_id: cluster,

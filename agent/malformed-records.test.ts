@@ -24,7 +24,7 @@ async function textOf(bed: Bed, key: string): Promise<string | undefined> {
 }
 
 /** The desired state: two instances and a route. */
-async function wanted(bed: Bed): Promise<void> {
+async function assignBoth(bed: Bed): Promise<void> {
   await bed.cluster(node);
   await bed.assign('web-0');
   await bed.assign('web-1');
@@ -53,7 +53,7 @@ async function otherWork(bed: Bed, id: string): Promise<void> {
 }
 
 /** Waits for the condition that names the key. */
-async function told(bed: Bed, key: string): Promise<void> {
+async function reported(bed: Bed, key: string): Promise<void> {
   const named = async (): Promise<boolean> => (await bed.node()).conditions?.map((one) => one.key).join() === key;
   await bed.clock.until(named, 10_000, `a condition to name ${key}`);
 }
@@ -61,7 +61,7 @@ async function told(bed: Bed, key: string): Promise<void> {
 for (const [record, key] of Object.entries(records)) {
   test(`garbage in ${record} while the agent runs freezes what the record describes, and all other work continues`, () =>
     withBed(async (bed) => {
-      await wanted(bed);
+      await assignBoth(bed);
       const run = bed.run();
       await settled(bed, run);
       for (const [kind, text] of Object.entries(garbage)) {
@@ -73,7 +73,7 @@ for (const [record, key] of Object.entries(records)) {
         assert.equal(run.ended(), undefined, kind);
         assert.deepEqual(bed.units(), ['web-0 running', 'web-1 running'], kind);
         assert.ok(routed(bed), kind);
-        if (record === 'assignment' || record === 'ingress') await told(bed, key);
+        if (record === 'assignment' || record === 'ingress') await reported(bed, key);
         if (record !== 'liveness') await put(bed, key, whole);
         await settled(bed, run);
       }
@@ -82,7 +82,7 @@ for (const [record, key] of Object.entries(records)) {
 
   test(`garbage in ${record} before the agent starts: the agent starts, and all other work continues`, () =>
     withBed(async (bed) => {
-      await wanted(bed);
+      await assignBoth(bed);
       const first = bed.run();
       await settled(bed, first);
       first.life.end();
@@ -104,7 +104,7 @@ for (const [record, key] of Object.entries(records)) {
   test(`garbage in ${record} before the first start of an agent: it starts, and works fully once the record is repaired`, async () => {
     for (const [kind, text] of Object.entries(garbage)) {
       await withBed(async (bed) => {
-        await wanted(bed);
+        await assignBoth(bed);
         const whole = (await textOf(bed, key)) ?? '';
         await put(bed, key, text);
         const run = bed.run();

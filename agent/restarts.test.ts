@@ -55,7 +55,7 @@ const running = async (bed: Bed): Promise<void> => {
   await bed.assign('web-0');
   await up(bed);
 };
-const goesAway: Step = { before: running, provoke: (bed) => bed.desire('web-0', 'draining'), after: nothingLeft };
+const drains: Step = { before: running, provoke: (bed) => bed.desire('web-0', 'draining'), after: nothingLeft };
 const route = { id: 'a', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.11:20005', created_revision: 1 };
 const external: Partial<AgentConfig> = { caddy: { mode: 'external', command: [], user: 'caddy', admin: 'http://x', listen: [':80'] } };
 
@@ -145,8 +145,8 @@ const steps: Record<NodeActionKind, Step> = {
       assert.ok(bed.host.called.includes('web-0 /bye'));
     },
   },
-  stop_unit: goesAway,
-  remove_unit: goesAway,
+  stop_unit: drains,
+  remove_unit: drains,
   remove_image: {
     before: async (bed) => {
       await bed.assign('web-0', { run: { driver: 'docker', image: 'example/old:1' } });
@@ -163,8 +163,8 @@ const steps: Record<NodeActionKind, Step> = {
       return Promise.resolve();
     },
   },
-  remove_mesh_config: goesAway,
-  remove_network: goesAway,
+  remove_mesh_config: drains,
+  remove_network: drains,
   start_sidecar: {
     before: running,
     provoke: async (bed) => bed.host.processes.crash('mesh-agent', 137),

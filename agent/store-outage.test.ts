@@ -169,7 +169,7 @@ test('a restored store is not trusted until its epoch is raised', () =>
     await bed.clock.until(() => bed.units().length === 0, 60_000, 'the older state to take effect');
   }));
 
-for (const [what, awayMs, isChanged] of [
+for (const [what, outageMs, isChanged] of [
   ['restored within seconds, then used by a new controller', 5000, true],
   ['restored after half an hour', 1_800_000, false],
 ] as const) {
@@ -185,7 +185,7 @@ for (const [what, awayMs, isChanged] of [
       await bed.put(historyKey, withNewMark((await bed.read<StoreHistory>(historyKey)) ?? 'absent', '0123456789abcdef', 0));
       await bed.clock.advance(2000);
       run.client.setPartition('refused');
-      await bed.clock.advance(awayMs);
+      await bed.clock.advance(outageMs);
       const { revision } = bed.store;
       bed.store.restore(image);
       while (bed.store.revision <= revision) await bed.put(keyOf(cluster, 'service', 'other'), {});
@@ -261,11 +261,11 @@ test('a second agent with the same node id is refused and changes nothing, and t
 test('an imported liveness key of another agent without a lease is replaced after a waiting time', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const former = { session: 's', agent_uid: 'them', machine_id: 'there', boot_id: 'b', version: '1' };
-    await bed.put(keyOf(cluster, 'liveness', 'node-1'), former);
+    const previous = { session: 's', agent_uid: 'them', machine_id: 'there', boot_id: 'b', version: '1' };
+    await bed.put(keyOf(cluster, 'liveness', 'node-1'), previous);
     const run = bed.run();
     await bed.clock.advance(14_000);
-    assert.deepEqual(await bed.liveness(), former);
+    assert.deepEqual(await bed.liveness(), previous);
     assert.match(run.agent.unready() ?? '', /the liveness record photoncloud\/clusters\/demo\/liveness\/node-1 is invalid/);
     await bed.clock.until(async () => (await bed.liveness())?.machine_id === 'machine', 10_000, 'the session to begin');
     assert.equal(run.ended(), undefined);

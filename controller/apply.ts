@@ -57,8 +57,8 @@ export class Applier {
 
   async apply(actions: readonly ClusterAction[], fence: Guard): Promise<Applied> {
     const nowMs = this.#ports.clock.monotonic();
-    const wanted = new Set(actions.map(nameOf));
-    for (const name of this.#backoffs.keys()) if (!wanted.has(name)) this.#backoffs.delete(name);
+    const desired = new Set(actions.map(nameOf));
+    for (const name of this.#backoffs.keys()) if (!desired.has(name)) this.#backoffs.delete(name);
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
     const outcomes = await this.#commit(due, fence);
     const applied: Applied = { done: [], conflicts: 0, failed: 0, fenced: false };

@@ -97,8 +97,8 @@ class Bed {
     return kv && (JSON.parse(kv.value) as ServiceStatus);
   }
 
-  async count(service: string, wanted: number): Promise<void> {
-    await this.clock.until(async () => (await this.instances(service)).length === wanted, 120_000, `${wanted} instances of ${service}`);
+  async count(service: string, expected: number): Promise<void> {
+    await this.clock.until(async () => (await this.instances(service)).length === expected, 120_000, `${expected} instances of ${service}`);
   }
 
   async close(): Promise<void> {
@@ -148,7 +148,7 @@ test('after three lease times without a controller, no instance moves, and a los
   await bed.clock.until(() => two.controller.leads(), 20_000, 'the next controller to lead');
   await bed.clock.advance(2 * 15_000 - 1000);
   assert.deepEqual(await bed.instances('web'), before, 'nothing is marked, moved or made');
-  const standing = await placed();
+  const existing = await placed();
   await bed.count('web', 51);
   for (const instance of await bed.instances('web'))
     if (instance.state === 'starting') await bed.put(key('instance', 'web', instance.instance_id), { ...instance, state: 'ready' });
@@ -156,8 +156,8 @@ test('after three lease times without a controller, no instance moves, and a los
   await bed.clock.advance(60_000);
   const after = await placed();
   assert.deepEqual(
-    standing.filter((one) => !after.includes(one)),
-    standing.filter((one) => one.endsWith(' on node-7')),
+    existing.filter((one) => !after.includes(one)),
+    existing.filter((one) => one.endsWith(' on node-7')),
     'the instances on the other forty-nine nodes stay',
   );
   await bed.close();
@@ -449,21 +449,21 @@ test("deleted instance records are restored from the controller's cache; a new c
       [],
       keys.map((path) => ({ type: 'delete', key: path })),
     );
-  const former = async (): Promise<ServiceInstance[]> =>
+  const previous = async (): Promise<ServiceInstance[]> =>
     (await bed.instances('web')).filter((i) => keys.includes(key('instance', 'web', i.instance_id)));
   await removeAll();
-  await bed.clock.until(async () => (await former()).length === 2, 2000, 'the records to be back');
-  assert.deepEqual(await former(), before);
+  await bed.clock.until(async () => (await previous()).length === 2, 2000, 'the records to be back');
+  assert.deepEqual(await previous(), before);
 
   const closing = one.controller.close();
   await bed.clock.advance(5000);
   await closing;
   await removeAll();
   const two = await bed.start('two');
-  await bed.clock.until(async () => (await former()).length === 2, 40_000, 'the records to be back');
+  await bed.clock.until(async () => (await previous()).length === 2, 40_000, 'the records to be back');
   assert.ok(two.controller.leads());
   assert.deepEqual(
-    (await former()).map(({ state, desired }) => `${state} ${desired}`),
+    (await previous()).map(({ state, desired }) => `${state} ${desired}`),
     ['starting running', 'starting running'],
   );
   await bed.close();
@@ -477,7 +477,7 @@ test('a node whose clock is an hour off only gets a condition; a new leader adop
   await bed.service('web', { replicas: 2 });
   await bed.count('web', 2);
   const node = async (): Promise<Node> => JSON.parse((await bed.operator.get(key('node', 'a'))).kv?.value ?? '') as Node;
-  const told = async (): Promise<string | undefined> => (await node()).conditions?.find(({ type }) => type === 'clock_off')?.reason;
+  const reported = async (): Promise<string | undefined> => (await node()).conditions?.find(({ type }) => type === 'clock_off')?.reason;
   const beat = async (offMs: number, times = 2): Promise<void> => {
     for (let time = 0; time < times; time++) {
       await bed.put(key('node', 'a'), { ...(await node()), last_heartbeat: timestamp(bed.clock.now() + offMs + time) });
@@ -490,11 +490,11 @@ test('a node whose clock is an hour off only gets a condition; a new leader adop
     [-3_600_000, 'behind'],
   ] as const) {
     await beat(offMs);
-    assert.equal(await told(), reason);
+    assert.equal(await reported(), reason);
   }
   await beat(0);
   await beat(-140_000, 1);
-  assert.equal(await told(), undefined, 'a heartbeat that waited for the store causes no condition');
+  assert.equal(await reported(), undefined, 'a heartbeat that waited for the store causes no condition');
   await beat(0);
   await beat(-3_600_000);
   assert.equal((await node()).state, 'active');
@@ -503,8 +503,8 @@ test('a node whose clock is an hour off only gets a condition; a new leader adop
   await closing;
   await bed.start('two');
   await bed.clock.advance(60_000);
-  assert.equal(await told(), 'behind', 'until the next heartbeat');
+  assert.equal(await reported(), 'behind', 'until the next heartbeat');
   await beat(0);
-  assert.equal(await told(), undefined);
+  assert.equal(await reported(), undefined);
   await bed.close();
 });

@@ -21,15 +21,15 @@ for (const [damage, breaks] of Object.entries(damages)) {
       await first.load();
       assert.ok(first.trust({ revision: 100, meta: { uid: 'u', epoch: 3 }, history: 'absent' }).trusted);
       await first.save();
-      const former = await auditKey(key, files);
-      assert.ok(former.equals(await auditKey(key, files)));
+      const previous = await auditKey(key, files);
+      assert.ok(previous.equals(await auditKey(key, files)));
       for (const path of [known, key]) breaks(path);
       const next = new StoreIdentity(files, 'demo', known);
       await next.load();
       await next.save();
       assert.ok(next.trust({ revision: 1, meta: { uid: 'other' }, history: 'absent' }).trusted);
       const made = await auditKey(key, files);
-      assert.ok(!made.equals(former) && made.equals(await auditKey(key, files)));
+      assert.ok(!made.equals(previous) && made.equals(await auditKey(key, files)));
       assert.deepEqual(
         files.takeBroken().map(({ path }) => path),
         [known, key],

@@ -56,10 +56,10 @@ test('the leader writes its actions as events with a lease; events trigger no pl
   await bed.cluster();
   const controller = await bed.start('one');
   await bed.clock.advance(3000);
-  const told = await bed.events();
-  const reasons = told.map(({ event }) => `${event.kind} ${event.reason}`).sort();
+  const reported = await bed.events();
+  const reasons = reported.map(({ event }) => `${event.kind} ${event.reason}`).sort();
   assert.deepEqual(reasons, ['instance placed', 'node active', 'service created', 'service rollout_started']);
-  for (const { kv, event } of told) {
+  for (const { kv, event } of reported) {
     assert.notEqual(kv.lease, '0');
     assert.equal(event.by, 'controller/one');
   }

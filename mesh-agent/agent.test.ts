@@ -110,9 +110,9 @@ it('is not ready before its services are known and served', async () => {
 it('an unreadable key is reported as a problem while it is unreadable', async () => {
   await mesh.start();
   const key = join(mesh.dir, 'apigateway.key');
-  await rename(key, `${key}.away`);
+  await rename(key, `${key}.moved`);
   await clock.runUntil('the problem', () => mesh.agent.problemsOf('apigateway').some((problem) => problem.includes('apigateway.key')));
-  await rename(`${key}.away`, key);
+  await rename(`${key}.moved`, key);
   await clock.runUntil('the end of the problem', () => mesh.agent.problemsOf('apigateway').length === 0);
 });
 
@@ -425,8 +425,8 @@ describe('revocation', () => {
     const hits = app?.hits;
     assert.match(await failure('creditservice'), /is not creditservice: the certificate [0-9a-f]{64} of .* is revoked$/);
     assert.equal(app?.hits, hits);
-    const told = { service: 'apigateway', peer: 'spiffe://photoncloud/demo/service/creditservice', reason: 'revoked', count: 1 };
-    assert.deepEqual(mesh.agent.takeRefusals(), [told]);
+    const reported = { service: 'apigateway', peer: 'spiffe://photoncloud/demo/service/creditservice', reason: 'revoked', count: 1 };
+    assert.deepEqual(mesh.agent.takeRefusals(), [reported]);
 
     await mesh.placeIdentity('creditservice');
     await clock.runUntil(

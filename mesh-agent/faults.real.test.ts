@@ -234,8 +234,8 @@ async function untilQuiet(names: readonly string[]): Promise<void> {
 
 test('an exception ends at most the request that it concerns', async (t: TestContext) => {
   const { pid } = program;
-  const wanted = process.env['FAULTS_ROWS']?.split(',');
-  const rows = Object.entries(protocols).filter(([name]) => wanted?.includes(name) ?? true);
+  const requested = process.env['FAULTS_ROWS']?.split(',');
+  const rows = Object.entries(protocols).filter(([name]) => requested?.includes(name) ?? true);
   const names = rows.map(([name]) => name);
   const whole: Result = { calls: atOnce, failed: [], hung: 0 };
   for (const [name, one] of rows) assert.deepEqual(await load(name, one, 0), whole, `${name} without faults`);

@@ -83,7 +83,7 @@ export class MeshService {
   #identity: Identity | undefined;
   #identityProblem: string | undefined;
   /** Digest of the last files that were checked. */
-  #judgedIdentity: string | undefined;
+  #checkedIdentity: string | undefined;
   #unpin: (() => void) | undefined;
   #retry: { cancel(): void } | undefined;
   #listening: Promise<void> = Promise.resolve();
@@ -195,7 +195,7 @@ export class MeshService {
     this.#unpin ??= this.#ports.discovery.pin(config.name);
     await this.#listenInTurn();
     this.#calls.changed();
-    this.#judgeAgain();
+    this.#recheck();
   }
 
   /** Whether the app may open another connection; if so, counts it. */
@@ -255,18 +255,18 @@ export class MeshService {
     );
     for (const inbound of this.#inbound.values()) inbound.setIdentity(this.#identity);
     this.#calls.changed();
-    this.#judgeAgain();
+    this.#recheck();
     return true;
   }
 
   /** Undefined if the files have not changed since the last check, as loading a certificate leaks native memory. */
   async #readIdentity(files: IdentityFiles): Promise<IdentityText | undefined> {
-    const judged = this.#judgedIdentity;
+    const checked = this.#checkedIdentity;
     // After a read error, the same files are checked again.
-    this.#judgedIdentity = undefined;
+    this.#checkedIdentity = undefined;
     const text = await readIdentity(files);
-    this.#judgedIdentity = text.digest;
-    return text.digest === judged ? undefined : text;
+    this.#checkedIdentity = text.digest;
+    return text.digest === checked ? undefined : text;
   }
 
   /** Leaves its ports to the next process, which listens there too. Resolves when the last connection has closed. */
@@ -303,15 +303,15 @@ export class MeshService {
 
   #discovered(service: string | undefined): void {
     this.#calls.changed();
-    if (service === undefined || service === this.#config.name) this.#judgeAgain();
+    if (service === undefined || service === this.#config.name) this.#recheck();
   }
 
-  #judgeAgain(): void {
-    for (const inbound of this.#inbound.values()) inbound.judgeAgain();
+  #recheck(): void {
+    for (const inbound of this.#inbound.values()) inbound.recheck();
   }
 
   /** Refuses all callers until policies and revocations are known, as they could forbid the call. */
-  #judge(caller: Caller): Verdict {
+  #check(caller: Caller): Verdict {
     const query = this.#policyQuery();
     const access = accessOf(query, caller.transport === 'mtls' ? caller.source : undefined);
     if (!this.#ports.discovery.isKnown) return { admitted: false, rule: { from: 'service_unknown' }, access };
@@ -352,10 +352,10 @@ export class MeshService {
   /** Opens and closes listeners to match the configuration. */
   async #listen(): Promise<void> {
     const { control, upstreams, instances } = this.#config;
-    const wanted = new Map<string, Place & { start: () => Promise<Listener> }>();
+    const desired = new Map<string, Place & { start: () => Promise<Listener> }>();
     const want = (name: string, bind: LocalAddress, start: () => Promise<Listener>, isInbound = false): void => {
       const address = formatAddress(bind);
-      wanted.set(`${name} ${address}`, { address, isInbound, start });
+      desired.set(`${name} ${address}`, { address, isInbound, start });
     };
     for (const one of instances) {
       const name = inboundName(one);
@@ -369,7 +369,7 @@ export class MeshService {
       want(`upstream ${service}`, bind, () => this.#listenLocal(bind, take));
     }
     for (const [key, { stop }] of this.#listeners) {
-      if (wanted.has(key)) continue;
+      if (desired.has(key)) continue;
       this.#listeners.delete(key);
       const stopped = stop(this.#ports.limits.drainMs).finally(() => this.#stopping.delete(stopped));
       this.#stopping.add(stopped);
@@ -390,7 +390,7 @@ export class MeshService {
         ?.update(one)
         .catch(failed(`inbound ${inboundName(one)} ${address}`, { address, isInbound: true }));
     }
-    for (const [key, place] of wanted) {
+    for (const [key, place] of desired) {
       if (this.#listeners.has(key) || this.#closed || this.#isLeaving) continue;
       try {
         this.#listeners.set(key, await place.start());
@@ -420,7 +420,7 @@ export class MeshService {
       instance,
       identity: this.#identity,
       sendsPeer: () => protocol === 'http' || (protocol === 'grpc' && trafficOf(discovery.target(called) ?? {}).peer_id),
-      judge: (caller) => this.#judge(caller),
+      check: (caller) => this.#check(caller),
       revoked: () => discovery.revoked(),
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,
       clock,

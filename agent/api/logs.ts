@@ -48,7 +48,7 @@ export async function sendLogs(response: ServerResponse, source: LogSource, aske
   const alive = setInterval(() => response.writableNeedDrain || response.write('\n'), emptyLineEveryMs);
   try {
     for await (const items of found) {
-      const text = await slices.run(() => items.flatMap((item) => (isWanted(item, grep) ? `${JSON.stringify(item)}\n` : [])).join(''));
+      const text = await slices.run(() => items.flatMap((item) => (matches(item, grep) ? `${JSON.stringify(item)}\n` : [])).join(''));
       if (text !== '' && !response.write(text)) await drained(response, gone.signal);
       if (gone.signal.aborted) break;
     }
@@ -59,7 +59,7 @@ export async function sendLogs(response: ServerResponse, source: LogSource, aske
   return true;
 }
 
-function isWanted(item: LogItem, grep: string | undefined): boolean {
+function matches(item: LogItem, grep: string | undefined): boolean {
   return grep === undefined || !('text' in item) || item.text.includes(grep);
 }
 

@@ -134,7 +134,7 @@ test("without a saved route table, an agent keeps Caddy's routes while the table
     first.life.end();
     const key = keyOf(cluster, 'ingress', 'node-1');
     await bed.hand.transact([], [{ type: 'put', key, value: 'not JSON' }]);
-    bed.host.files.remove('/data/node-1/state/wanted.json');
+    bed.host.files.remove('/data/node-1/state/desired.json');
     bed.run('node-1', external);
     await bed.clock.until(async () => (await bed.node()).conditions?.some((one) => one.key === key) === true, 60_000, 'the condition');
     await bed.clock.advance(60_000);

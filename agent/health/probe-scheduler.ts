@@ -35,7 +35,7 @@ export interface ProbesOptions {
 }
 
 /** What to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
-function wantedOf(work: LocalInstance): Omit<Probed, 'state'> | undefined {
+function desiredOf(work: LocalInstance): Omit<Probed, 'state'> | undefined {
   const { assignment } = work;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
   const found = work.unit.known ? work.unit.value : undefined;
@@ -63,12 +63,12 @@ export class Probes {
     for (const [name, probed] of this.#probed) {
       const one = known.get(name);
       if (one && !one.unit.known && !isLeaving(one)) continue;
-      if (!one || !wantedOf(one)) this.#drop(name, probed);
+      if (!one || !desiredOf(one)) this.#drop(name, probed);
     }
     for (const one of work) {
       if (!one.unit.known && this.#probed.has(one.name)) continue;
-      const wanted = wantedOf(one);
-      if (wanted) this.#follow(one.name, wanted);
+      const desired = desiredOf(one);
+      if (desired) this.#follow(one.name, desired);
     }
   }
 
@@ -80,18 +80,18 @@ export class Probes {
     for (const [name, probed] of this.#probed) this.#drop(name, probed);
   }
 
-  #follow(name: string, wanted: Omit<Probed, 'state'>): void {
-    const former = this.#probed.get(name);
-    if (former?.unit === wanted.unit) {
-      former.target = wanted.target;
-      former.health = wanted.health;
+  #follow(name: string, desired: Omit<Probed, 'state'>): void {
+    const previous = this.#probed.get(name);
+    if (previous?.unit === desired.unit) {
+      previous.target = desired.target;
+      previous.health = desired.health;
       return;
     }
-    if (former) this.#drop(name, former);
+    if (previous) this.#drop(name, previous);
     const { clock } = this.#options;
-    const ageMs = wanted.startedAt === undefined ? 0 : Math.max(0, clock.now() - wanted.startedAt);
-    const state = firstProbeState(wanted.unit, false, clock.monotonic(), ageMs);
-    const probed: Probed = { ...wanted, state };
+    const ageMs = desired.startedAt === undefined ? 0 : Math.max(0, clock.now() - desired.startedAt);
+    const state = firstProbeState(desired.unit, false, clock.monotonic(), ageMs);
+    const probed: Probed = { ...desired, state };
     this.#probed.set(name, probed);
     this.#begin(name, probed);
   }

@@ -176,7 +176,7 @@ function checkHealth(session: ClientHttp2Session, service: string, done: (answer
     if (httpStatus === 0) done(closed);
     else if (httpStatus !== 200) done(fail(`the gRPC health check answered HTTP ${httpStatus}${httpStatus === 404 ? unserved : ''}`));
     else if (grpcStatus !== '0') done(fail(grpcFailure(grpcStatus, grpcMessage)));
-    else done(judge(Buffer.concat(chunks)));
+    else done(answerOf(Buffer.concat(chunks)));
   };
   const owner = failing(done);
   stream.on('response', contain(what, owner, takeHead));
@@ -203,7 +203,7 @@ function healthRequest(service: string): Buffer {
 }
 
 /** HealthCheckResponse has one field: 1, a varint of ServingStatus with the default 0. */
-function judge(body: Buffer): Answer {
+function answerOf(body: Buffer): Answer {
   if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5) return fail('the answer is not one gRPC message');
   const message = body.subarray(5);
   const status = message.length === 0 ? 0 : message[0] === 0x08 ? message[1] : undefined;

@@ -37,7 +37,7 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
     const first = certificates.current()?.fingerprint;
     [nowMs, aheadMs] = [nowMs + 70 * dayMs, 365 * dayMs];
     await assert.rejects(certificates.issue(signer), /not valid before .*the agent keeps the current one/);
-    assert.deepEqual([certificates.current()?.fingerprint, certificates.former()], [first, []]);
+    assert.deepEqual([certificates.current()?.fingerprint, certificates.previous()], [first, []]);
     nowMs += 30 * dayMs;
     await certificates.issue(signer);
     assert.notEqual(certificates.current()?.fingerprint, first);

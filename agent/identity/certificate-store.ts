@@ -80,7 +80,7 @@ export class Certificates {
   }
 
   /** Directories of all other certificates, also of incomplete ones. */
-  former(): string[] {
+  previous(): string[] {
     return this.#names.filter((name) => name !== this.#current?.fingerprint);
   }
 

@@ -45,7 +45,7 @@ export async function noteRefused(config: AgentConfig, files: Files, clock: Cloc
 }
 
 /** Adds revocation and issuer facts to a certificate from disk. */
-export type Judge = (certificate: CertificateView) => CertificateView;
+export type CertificateCheck = (certificate: CertificateView) => CertificateView;
 
 /** The credentials for controllers. Throws `api_denied`, with the fix, if there are none that they accept. */
 export async function readCredentials(config: AgentConfig, files: Files, clock: Clock): Promise<Credentials> {
@@ -90,7 +90,7 @@ export class NodeIdentity {
   readonly #options: NodeIdentityOptions;
   readonly #certificates: Certificates;
   #joinLine = '';
-  #told: string | undefined;
+  #lastProblem: string | undefined;
 
   constructor(options: NodeIdentityOptions) {
     this.#options = options;
@@ -103,23 +103,23 @@ export class NodeIdentity {
   }
 
   /** The certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new certificate. */
-  async view(fresh: boolean, judge: Judge): Promise<IdentityView> {
+  async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
     const { config, files, clock, log } = this.#options;
-    if (fresh || this.#told !== undefined || this.current()?.state !== 'good')
+    if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')
       this.#joinLine = (await look(this.#certificates, config, files)).joinLine;
     const certificate = this.current();
-    const view = { certificate: certificate && judge(certificate), joinLine: this.#joinLine };
+    const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
     const problem = identityProblem(config.node.node_id, view);
-    if (problem && this.#told !== problem.message) {
+    if (problem && this.#lastProblem !== problem.message) {
       log.error({}, `${problem.message}. ${problem.next}`);
       await noteRefused(config, files, clock);
-    } else if (!problem && this.#told !== undefined) log.info({}, 'the certificate of this node is valid again');
-    this.#told = problem?.message;
+    } else if (!problem && this.#lastProblem !== undefined) log.info({}, 'the certificate of this node is valid again');
+    this.#lastProblem = problem?.message;
     return view;
   }
 
   async renew(signer: Signer): Promise<void> {
     await this.#certificates.issue(signer);
-    await this.#certificates.prune(this.#certificates.former());
+    await this.#certificates.prune(this.#certificates.previous());
   }
 }

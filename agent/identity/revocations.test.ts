@@ -59,14 +59,14 @@ test('a revoked certificate is replaced at once, others are kept', () =>
 test('a revoked certificate that must not be replaced stays in use with a condition, until a replacement is allowed', () =>
   withWeb(async (bed, fingerprint) => {
     await revoke(bed, fingerprint, { reissue: false });
-    const told = async () => (await bed.node()).conditions?.find(({ type }) => type === 'certificate_revoked')?.details;
-    await bed.clock.until(async () => (await told()) !== undefined, 30_000, 'the condition');
-    assert.deepEqual(await told(), { service: 'web', problem: 'its key was copied' });
+    const reported = async () => (await bed.node()).conditions?.find(({ type }) => type === 'certificate_revoked')?.details;
+    await bed.clock.until(async () => (await reported()) !== undefined, 30_000, 'the condition');
+    assert.deepEqual(await reported(), { service: 'web', problem: 'its key was copied' });
     await bed.clock.advance(300_000);
     assert.deepEqual(held(bed), [fingerprint]);
     await revoke(bed, fingerprint, { reissue: true });
     await bed.clock.until(() => held(bed).length === 1 && held(bed)[0] !== fingerprint, 10_000, 'another certificate');
-    await bed.clock.until(async () => (await told()) === undefined, 30_000, 'the condition to go');
+    await bed.clock.until(async () => (await reported()) === undefined, 30_000, 'the condition to go');
   }));
 
 test("a job's certificate is kept for its next run, also over a restart; if it is revoked, it is removed with its key", () =>
@@ -137,9 +137,9 @@ test('a deleted node reports it once with advice and releases its id; its apps k
     await revoke(bed, own, { reason: nodeDeleted, reissue: false, subject: `spiffe://photoncloud/${cluster}/node/node-1` });
     await bed.clock.until(async () => (await bed.liveness()) === undefined, 1000, 'its place to be free');
     await bed.clock.advance(600_000);
-    const told = log.lines.filter(({ level }) => level === 'error' || level === 'warn').map(({ message }) => message);
-    assert.equal(told.length, 1, told.join('\n'));
-    assert.match(told[0] ?? '', /^an operator deleted this node; running apps continue\. Stop .*node token create --node node-1/);
+    const reported = log.lines.filter(({ level }) => level === 'error' || level === 'warn').map(({ message }) => message);
+    assert.equal(reported.length, 1, reported.join('\n'));
+    assert.match(reported[0] ?? '', /^an operator deleted this node; running apps continue\. Stop .*node token create --node node-1/);
     assert.match(agent.unready() ?? '', /no Node record/);
     assert.deepEqual([bed.host.gate.counts.get('signer.sign'), bed.units()], [asked, ['web-0 running']]);
     assert.equal(await isJoined(), 'invalid', 'the line that joins does so');

@@ -54,7 +54,7 @@ export class Revocations {
   }
 
   /** Adds the certificate's revocation, if there is one. */
-  judge(certificate: CertificateView): CertificateView {
+  check(certificate: CertificateView): CertificateView {
     const { fingerprint } = certificate;
     const known = this.#known.get(this.#prefix + fingerprint);
     if (!known) return certificate;

@@ -72,15 +72,15 @@ test('a published root is added to the bundle, and reported only after the sidec
 test('when another CA signs, all certificates are replaced gradually; a retired root is removed', () =>
   withBed(async (bed) => {
     await begin(bed);
-    const former = bed.authority.signing;
+    const previous = bed.authority.signing;
     const next = bed.authority.next(bed.clock.now());
     await bed.authorities();
-    await bed.clock.until(async () => (await trusted(bed)) === idsOf(former, next), 60_000, 'both to be reported');
+    await bed.clock.until(async () => (await trusted(bed)) === idsOf(previous, next), 60_000, 'both to be reported');
     bed.authority.signing = next;
     await bed.authorities();
     await bed.clock.advance(60_000);
     const all = (): string[] => [...issuers(bed, 'identity'), ...issuers(bed, 'mesh/certs/web')];
-    assert.ok(all().includes(former.issuing.caId), 'not at once');
+    assert.ok(all().includes(previous.issuing.caId), 'not at once');
     await bed.clock.until(() => all().every((id) => id === next.issuing.caId), 3_700_000, 'new certificates');
     const signed = bed.host.gate.counts.get('signer.sign');
     await bed.clock.advance(600_000);

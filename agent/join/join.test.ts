@@ -199,7 +199,7 @@ test("a node id in use is reported with the controller's error and advice", asyn
   await assert.rejects(stat(fileOf('taken')), { code: 'ENOENT' });
 });
 
-const standing = (name: string, cluster = 'demo'): string => `# mine
+const existing = (name: string, cluster = 'demo'): string => `# mine
 data_dir = "${join(directory, name)}"
 [cluster]
 cluster_id = "${cluster}"
@@ -211,26 +211,26 @@ api = "${api}"
 `;
 
 test('an existing configuration is not changed: join only fetches the identity of its node', async () => {
-  await writeFile(fileOf('kept'), standing('kept'));
+  await writeFile(fileOf('kept'), existing('kept'));
   const { config } = await run('kept', { dataDir: undefined });
   assert.equal(asked[0]?.node_id, 'node-7');
   assert.equal(config.node.node_id, 'node-7');
-  assert.equal(await readFile(fileOf('kept'), 'utf8'), standing('kept'));
+  assert.equal(await readFile(fileOf('kept'), 'utf8'), existing('kept'));
   assert.equal((await readdir(join(directory, 'kept/identity'))).length, 3);
 });
 
 test('options that contradict the existing configuration are refused before anything is sent', async () => {
-  await writeFile(fileOf('astray'), standing('astray', 'other'));
+  await writeFile(fileOf('astray'), existing('astray', 'other'));
   await assert.rejects(run('astray'), explains(/astray\.toml: \$\.cluster\.cluster_id is other, but the root CA is of demo/));
-  await writeFile(fileOf('flags'), standing('flags'));
+  await writeFile(fileOf('flags'), existing('flags'));
   await assert.rejects(run('flags', { nodeId: 'node-8' }), explains(/flags\.toml: --node-id is node-8, but \$\.node\.node_id is node-7/));
-  await diskFiles.write(join(directory, 'former/state/identity.json'), '{"agent_uid":"u","cluster_id":"demo","node_id":"node-3"}', 0o600);
+  await diskFiles.write(join(directory, 'previous/state/identity.json'), '{"agent_uid":"u","cluster_id":"demo","node_id":"node-3"}', 0o600);
   await assert.rejects(
-    run('former', { nodeId: 'node-4' }),
+    run('previous', { nodeId: 'node-4' }),
     explains(/data_dir belongs to node node-3 of cluster demo; this is node node-4/),
   );
   assert.equal(asked.length, 0);
-  await run('former');
+  await run('previous');
   assert.equal(asked[0]?.node_id, 'node-3', 'a machine that lost only its configuration requests its previous id');
 });
 

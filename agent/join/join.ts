@@ -62,7 +62,7 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   }
   const root = await insist(interfaces, apis, signal, (api) => findRoot(api, [options.fingerprint]));
   const dataDir = config?.data_dir ?? options.dataDir ?? defaultDataDir;
-  const nodeId = await nodeIdWanted(interfaces, options, { config, dataDir, clusterId: root.clusterId ?? '' });
+  const nodeId = await requestedNodeId(interfaces, options, { config, dataDir, clusterId: root.clusterId ?? '' });
   const key = await joiningKey(files, dataDir);
   const joined = await ask(interfaces, options, { key, root, nodeId }, signal);
   const made = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
@@ -126,7 +126,7 @@ interface Place {
 }
 
 /** The node id to request; undefined if the controller chooses it. Refuses contradictions before the token is used. */
-async function nodeIdWanted(
+async function requestedNodeId(
   interfaces: JoinInterfaces,
   options: JoinOptions,
   { config, dataDir, clusterId }: Place,
@@ -184,15 +184,15 @@ async function ask(
     capacity: { cpu_millicores: cpuMillicores, memory_bytes: memoryBytes },
   };
   const next = options.token === undefined ? adviceForWaiting : adviceForToken;
-  let told = false;
+  let isAnnounced = false;
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
     const outcome = await insist(interfaces, options.apis, signal, (api) =>
       askToJoin(api, { ...who, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
     );
     if (outcome.joined) return outcome;
-    if (!told) say(waitingText(machineId, outcome.keySha256));
-    told = true;
+    if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));
+    isAnnounced = true;
     await clock.sleep(outcome.retryAfterMs, signal);
   }
 }

@@ -51,7 +51,7 @@ class NftTable implements PacketFilter {
   }
 
   async write(rules: string, range: string | undefined): Promise<void> {
-    const former = this.#written?.range;
+    const previous = this.#written?.range;
     await applyRules(rules);
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     // The machine's own table may already have another program's change. It serves only if the agent may not create a namespace.
@@ -59,7 +59,7 @@ class NftTable implements PacketFilter {
       .catch(() => listTable(this.#table))
       .catch(() => undefined);
     this.#written = { rules, ...(range !== undefined && { range }) };
-    if (former !== undefined && former !== range) await removeLocalRange(former, this.#table);
+    if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
   }
 
   async remove(range: string): Promise<void> {

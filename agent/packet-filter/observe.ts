@@ -122,9 +122,9 @@ export class FilterObserver {
   }
 
   async #look(packetFilter: PacketFilter, range: string): Promise<void> {
-    const { atMs = 0, changes, range: former } = this.#seen ?? {};
-    if (former === range && changes === this.#changes && this.#interfaces.clock.monotonic() - atMs < freshMs) return;
-    const isFirst = !this.#view.known || former !== range;
+    const { atMs = 0, changes, range: previous } = this.#seen ?? {};
+    if (previous === range && changes === this.#changes && this.#interfaces.clock.monotonic() - atMs < freshMs) return;
+    const isFirst = !this.#view.known || previous !== range;
     // A look that has begun may be for the previous range.
     if (isFirst) await this.#open;
     this.#open ??= this.#ask(packetFilter, range).finally(() => (this.#open = undefined));

@@ -16,20 +16,20 @@ test('refused handshakes are reported every few minutes; a failed report is repe
     await bed.assign('web-0');
     bed.run();
     await bed.untilState('web-0', 'ready');
-    const told = (): Refusal[] => bed.authority.told.splice(0);
+    const reported = (): Refusal[] => bed.authority.reported.splice(0);
     bed.host.refusals.push(refusal, { ...refusal });
     await bed.clock.advance(140_000);
-    assert.deepEqual(told(), []);
+    assert.deepEqual(reported(), []);
     await bed.clock.advance(80_000);
-    assert.deepEqual(told(), [{ ...refusal, count: 4 }]);
+    assert.deepEqual(reported(), [{ ...refusal, count: 4 }]);
 
     bed.host.gate.plan('signer.reportRefusals', { kind: 'fail' }, 1);
     bed.host.refusals.push(refusal);
     await bed.clock.advance(220_000);
-    assert.deepEqual(told(), []);
+    assert.deepEqual(reported(), []);
     bed.host.refusals.push(refusal);
     await bed.clock.advance(220_000);
-    assert.deepEqual(told(), [{ ...refusal, count: 4 }]);
+    assert.deepEqual(reported(), [{ ...refusal, count: 4 }]);
 
     const asked = bed.host.gate.counts.get('signer.reportRefusals');
     await bed.clock.advance(3_600_000);
@@ -38,9 +38,9 @@ test('refused handshakes are reported every few minutes; a failed report is repe
 
 test('continuous refusals are reported less and less often but completely, a new kind at once', async () => {
   const clock = new SimulatedClock();
-  const told: Refusal[] = [];
+  const reported: Refusal[] = [];
   const knocks: Refusal[] = [];
-  const signer: Partial<Signer> = { reportRefusals: (rows) => Promise.resolve(void told.push(...rows)) };
+  const signer: Partial<Signer> = { reportRefusals: (rows) => Promise.resolve(void reported.push(...rows)) };
   const sidecar: Partial<SidecarAdmin> = { takeRefusals: () => Promise.resolve(knocks.splice(0)) };
   const reports = new RefusalReports({
     clock,
@@ -55,14 +55,14 @@ test('continuous refusals are reported less and less often but completely, a new
     knocks.push({ ...refusal, count: 1 });
     await clock.advance(600_000);
   }
-  assert.ok(told.length >= 8 && told.length <= 12, String(told.length));
-  assert.ok(told.reduce((all, { count }) => all + count, 0) > hours * 2);
-  told.length = 0;
+  assert.ok(reported.length >= 8 && reported.length <= 12, String(reported.length));
+  assert.ok(reported.reduce((all, { count }) => all + count, 0) > hours * 2);
+  reported.length = 0;
   knocks.push({ ...refusal, reason: 'expired' });
   await clock.advance(220_000);
   reports.stop();
   assert.deepEqual(
-    told.map(({ reason }) => reason),
+    reported.map(({ reason }) => reason),
     ['expired'],
   );
 });

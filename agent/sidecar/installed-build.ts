@@ -6,9 +6,9 @@ import { findProgram } from '#platform/system/exec.ts';
 /** Returns a different text after the program, or a script among its arguments, was replaced. Scripts need an absolute path. */
 export async function installedProgram([program = '', ...args]: readonly string[]): Promise<string> {
   const files = [isAbsolute(program) ? program : await findProgram(program), ...args.filter((one) => isAbsolute(one))];
-  const told = files.map(async (file) => {
+  const stamps = files.map(async (file) => {
     const found = file === undefined ? undefined : await stat(file).catch(() => undefined);
     return found ? `${found.ino}-${found.size}-${Math.round(found.mtimeMs)}` : 'missing';
   });
-  return (await Promise.all(told)).join(' ');
+  return (await Promise.all(stamps)).join(' ');
 }

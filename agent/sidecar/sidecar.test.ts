@@ -154,7 +154,7 @@ test('the certificate that expires last is used, and the others count as previou
   for (const fresh of [false, true]) {
     const view = await mesh.view(fresh);
     assert.notEqual(view.certificates.get('web')?.fingerprint, first);
-    assert.deepEqual(view.former.get('web'), [first]);
+    assert.deepEqual(view.previous.get('web'), [first]);
   }
   await mesh.prune('web', [first ?? '']);
   assert.equal(bed.host.files.list(`${paths.certificates}/web`).length, 1);

@@ -16,7 +16,7 @@ export interface MeshFiles {
   /** Configuration text by service. */
   files: Map<string, string>;
   certificates: Map<string, CertificateView>;
-  former: Map<string, string[]>;
+  previous: Map<string, string[]>;
   /** Jobs whose certificate is kept for their next run. */
   kept: Set<string>;
 }
@@ -49,11 +49,11 @@ export class MeshStore {
   /** The files on disk. Reads them again if `fresh`. */
   async view(fresh: boolean): Promise<MeshFiles> {
     if (fresh || !this.#configs) await this.#scan();
-    const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), former: new Map(), kept: new Set(this.#kept) };
+    const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), previous: new Map(), kept: new Set(this.#kept) };
     for (const [service, certificates] of this.#certificates) {
-      const [current, former] = [certificates.current(), certificates.former()];
+      const [current, previous] = [certificates.current(), certificates.previous()];
       if (current) view.certificates.set(service, current);
-      if (former.length > 0) view.former.set(service, former);
+      if (previous.length > 0) view.previous.set(service, previous);
     }
     return view;
   }
@@ -90,7 +90,7 @@ export class MeshStore {
     }
     await files.remove(this.#configFile(service));
     this.#configs?.delete(service);
-    if (keeps) return this.prune(service, this.#certificatesOf(service).former());
+    if (keeps) return this.prune(service, this.#certificatesOf(service).previous());
     await files.remove(this.#directory(service));
     this.#certificates.delete(service);
     this.#kept.delete(service);

@@ -103,7 +103,7 @@ export class DesiredStateReader {
     const live = mirror.state() === 'live';
     const meta = this.#record(mirror, keyOf(clusterId, 'cluster'));
     const node = this.#record(mirror, keyOf(clusterId, 'node', nodeId));
-    const refusal = live ? this.#judge(mirror, node) : undefined;
+    const refusal = live ? this.#check(mirror, node) : undefined;
     const reason = live ? refusal && sentenceOf(refusal) : 'it does not answer';
     const record = this.#cluster(meta, reason === undefined && live);
     const timings = timingsOf(record);
@@ -184,7 +184,7 @@ export class DesiredStateReader {
   }
 
   /** Why the store is not trusted, or undefined if it is. */
-  #judge(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
+  #check(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
     const { clusterId, log } = this.#options;
     const view = viewOfStore(clusterId, mirror.revision, (key) => this.#record(mirror, key)?.parsed);
     const trust = trustStore(this.#store, { ...view, node: node ? (node.parsed?.ok ? 'present' : 'invalid') : 'absent' });

@@ -59,18 +59,18 @@ export class TaskOutputs {
   /** Follows exactly the tasks in `work` that have a unit. `guard`: the own session, while the store is trusted. */
   follow(work: readonly LocalInstance[], guard: () => Guard | undefined): void {
     this.#guard = guard;
-    const wanted = new Set<string>();
+    const desired = new Set<string>();
     for (const one of work) {
       const { name, assignment, unit, origin } = one;
       if (!assignment.job || origin !== 'assigned') continue;
       // While the engine is unreachable, nothing changes.
-      if (!unit.known) wanted.add(name);
+      if (!unit.known) desired.add(name);
       else if (unit.value && unit.value.state !== 'created') {
-        wanted.add(name);
+        desired.add(name);
         this.#see(name, assignment, unit.value.id, unit.value.state === 'exited');
       }
     }
-    for (const [name, followed] of this.#followed) if (!wanted.has(name)) this.#drop(name, followed);
+    for (const [name, followed] of this.#followed) if (!desired.has(name)) this.#drop(name, followed);
   }
 
   stop(): void {
@@ -155,8 +155,8 @@ export class TaskOutputs {
     const key = reportedKeyOf(clusterId, nodeId, 'job-output', service, job.run_id, String(job.index));
     if (followed.modRevision === undefined) {
       const { kv } = await store.get(key);
-      const standing = kv && parseEntry(clusterId, kv);
-      const before = standing?.ok ? (standing.entry.record as JobOutput) : undefined;
+      const existing = kv && parseEntry(clusterId, kv);
+      const before = existing?.ok ? (existing.entry.record as JobOutput) : undefined;
       if ((before?.attempt ?? 0) > job.attempt) return undefined;
       followed.modRevision = kv?.modRevision ?? 0;
       if (before?.instance_id === instance_id && before.text === text) {

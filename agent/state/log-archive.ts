@@ -114,14 +114,14 @@ export class LogArchive {
   }
 
   async *#items(files: readonly ArchivedFile[], { after, sinceMs = 0, tail }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
-    const isWanted = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
+    const matches = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
     let first = 0;
     if (after !== undefined || tail !== undefined) {
       let [count, earlier] = [0, 0];
       let known: number | undefined;
       for await (const items of this.#read(files, signal))
         for (const item of items) {
-          if (isWanted(item)) count++;
+          if (matches(item)) count++;
           if (after === undefined || !('at' in item)) continue;
           if (item.at === after) known = count;
           else if (isBefore(item.at, after)) earlier = count;
@@ -130,9 +130,9 @@ export class LogArchive {
       first = Math.max(known ?? earlier, tail === undefined ? 0 : count - tail);
     }
     for await (const items of this.#read(files, signal)) {
-      const wanted = items.filter(isWanted);
-      const shown = wanted.slice(first);
-      first = Math.max(0, first - wanted.length);
+      const selected = items.filter(matches);
+      const shown = selected.slice(first);
+      first = Math.max(0, first - selected.length);
       if (shown.length > 0) yield shown;
     }
   }

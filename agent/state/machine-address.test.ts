@@ -6,12 +6,12 @@ import type { AgentConfig } from '#agent/config.ts';
 import { machineAddresses } from '#agent/join/machine-info.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 
-const [former, next] = ['10.0.0.1', '10.0.0.7'];
+const [previous, next] = ['10.0.0.1', '10.0.0.7'];
 
 async function startAt(bed: Bed, node: Partial<AgentConfig['node']> = {}): Promise<void> {
   await bed.cluster('node-1');
-  await bed.put(keyOf(cluster, 'node', 'node-1'), { ...(await bed.node()), ip: former, app_addr: former });
-  bed.host.address = former;
+  await bed.put(keyOf(cluster, 'node', 'node-1'), { ...(await bed.node()), ip: previous, app_addr: previous });
+  bed.host.address = previous;
   bed.run('node-1', { node: { ...configOf('node-1').node, ...node } });
   await bed.clock.advance(60_000);
   assert.deepEqual((await bed.node()).conditions, undefined);
@@ -23,9 +23,9 @@ test('a node that lost its address reports the old and the new one, until the ol
     await startAt(bed);
     const found = async (): Promise<unknown[]> => ((await bed.node()).conditions ?? []).map(({ reason, details }) => ({ reason, details }));
     await bed.clock.until(async () => (await found()).length > 0, 120_000, 'the condition');
-    assert.deepEqual(await found(), [{ reason: 'address_gone', details: { address: former, current: next } }]);
-    assert.equal((await bed.node()).ip, former);
-    bed.host.address = former;
+    assert.deepEqual(await found(), [{ reason: 'address_gone', details: { address: previous, current: next } }]);
+    assert.equal((await bed.node()).ip, previous);
+    bed.host.address = previous;
     await bed.clock.until(async () => (await found()).length === 0, 120_000, 'its end');
   }));
 

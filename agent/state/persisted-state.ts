@@ -12,7 +12,7 @@ import type { AgentPaths } from '#agent/config.ts';
 
 interface KeptDesiredState {
   boot_id: string;
-  wanted: DesiredState;
+  desired: DesiredState;
 }
 
 interface Owner {
@@ -113,13 +113,13 @@ export async function readDesiredState(
   paths: AgentPaths,
   bootId: string,
 ): Promise<{ desired: DesiredState; sameBoot: boolean } | undefined> {
-  const value = (await files.readAs(paths.wanted, asJson)) as Partial<KeptDesiredState> | null | undefined;
-  const desired = value?.wanted as Partial<DesiredState> | undefined;
+  const value = (await files.readAs(paths.desired, asJson)) as Partial<KeptDesiredState> | null | undefined;
+  const desired = value?.desired as Partial<DesiredState> | undefined;
   if (!desired || !Array.isArray(desired.assignments) || !Array.isArray(desired.leaving) || !Array.isArray(desired.broken))
     return undefined;
   return { desired: desired as DesiredState, sameBoot: value?.boot_id === bootId };
 }
 
 export function writeDesiredState(files: Files, paths: AgentPaths, bootId: string, desired: DesiredState): Promise<void> {
-  return files.write(paths.wanted, `${JSON.stringify({ boot_id: bootId, wanted: desired } satisfies KeptDesiredState)}\n`, 0o600);
+  return files.write(paths.desired, `${JSON.stringify({ boot_id: bootId, desired: desired } satisfies KeptDesiredState)}\n`, 0o600);
 }

@@ -137,12 +137,12 @@ test('a condition and the heartbeat are reported in time, also by an agent with 
   await bed.untilAsked(15_000);
   await bed.offer(healthy, full);
   await bed.clock.advance(100);
-  const { kv: told } = await bed.hand.get(nodeKey);
-  assert.match(told?.value ?? '', /disk_full/);
+  const { kv: reported } = await bed.hand.get(nodeKey);
+  assert.match(reported?.value ?? '', /disk_full/);
   await bed.untilAsked(34_000);
   await bed.offer(healthy, full);
   await bed.clock.advance(100);
-  assert.notEqual((await bed.hand.get(nodeKey)).kv?.modRevision, told?.modRevision);
+  assert.notEqual((await bed.hand.get(nodeKey)).kv?.modRevision, reported?.modRevision);
   await bed.reporter.close();
 });
 

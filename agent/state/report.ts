@@ -13,7 +13,7 @@ import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import {
   conditionsOf,
-  formerReport,
+  previousReport,
   instanceAfter,
   type InstanceFacts,
   instanceReport,
@@ -204,12 +204,12 @@ export class Reporter {
     const now = this.#options.clock.monotonic();
     const names = new Set(view.work.map((one) => one.name));
     for (const name of this.#instances.keys()) if (!names.has(name)) this.#instances.delete(name);
-    const wanted = view.work.filter((one) => {
+    const due = view.work.filter((one) => {
       const known = this.#instances.get(one.name);
       return one.origin !== 'leaving' && (!known || (!known.instance && now - known.readAtMs >= missingAgainMs));
     });
-    for (let at = 0; at < wanted.length; at += readsAtOnce)
-      await Promise.all(wanted.slice(at, at + readsAtOnce).map((one) => this.#readInstance(one, now)));
+    for (let at = 0; at < due.length; at += readsAtOnce)
+      await Promise.all(due.slice(at, at + readsAtOnce).map((one) => this.#readInstance(one, now)));
   }
 
   async #readInstance({ name, assignment: { instance_id: id, service } }: LocalInstance, readAtMs: number): Promise<void> {
@@ -302,7 +302,7 @@ export class Reporter {
     const expect = last.kv?.modRevision ?? 0;
     // The previous write succeeded, but its answer was lost.
     if (this.#sent && last.kv?.value === this.#sent.write.value && expect > this.#sent.write.expect) this.#sent.done(expect);
-    const before = last.record ?? formerReport(view.node);
+    const before = last.record ?? previousReport(view.node);
     const nowMs = clock.monotonic();
     const due = nowMs >= this.#heartbeatAtMs;
     const conditions = this.#steadyConditions(view, before.conditions ?? [], nowMs);

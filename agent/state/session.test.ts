@@ -56,7 +56,7 @@ test('a claim whose answer was lost is not written again', () =>
   withBed(async (bed) => {
     const { clock, hand: store } = bed;
     await bed.put('node', {});
-    await bed.put('liveness', { session: 'former', ...identity });
+    await bed.put('liveness', { session: 'previous', ...identity });
     const written: string[] = [];
     const watch = store.watch('liveness', 1, {
       onEvents: (events) => written.push(...events.map(({ kv }) => kv.value)),

@@ -161,12 +161,12 @@ class AgentSession implements Session {
     const holder = kv && readHolder(kv);
     const self: Claimant = { session: this.#session, ...identity, lease, leaseMs: ttlS * 1000, wrote: this.#wrote };
     const claim = claimLiveness(self, kv && { ...kv, holder, seenForMs: this.#seenForMs(kv) });
-    if (claim.do === 'refuse' && holder) throw this.#refusal(holder, key);
-    if (kv && claim.do === 'wait') {
+    if (claim.action === 'refuse' && holder) throw this.#refusal(holder, key);
+    if (kv && claim.action === 'wait') {
       this.#wait(kv, claim.leftMs, holder?.claims);
       return undefined;
     }
-    if (kv && claim.do === 'hold') {
+    if (kv && claim.action === 'hold') {
       this.#wrote = kv;
       return kv.modRevision;
     }
@@ -185,13 +185,13 @@ class AgentSession implements Session {
     };
     // After a lost answer, the claim may already be there.
     const isClaimed = holder?.claims && holder.session === this.#session && kv?.lease === lease;
-    const written = isClaimed ? (this.#wrote = kv) : await put(kv, claim.do === 'claim');
+    const written = isClaimed ? (this.#wrote = kv) : await put(kv, claim.action === 'claim');
     if (!written) return undefined;
-    if (holder?.claims && claim.do === 'take')
+    if (holder?.claims && claim.action === 'take')
       onCopy(`refused a copy of this node's agent: ${nameOf(holder)}; the original is ${nameOf(identity)}`);
     if (kv && holder?.agent_uid !== identity.agent_uid)
       log.warn({ key, found: show(kv.value), lease: kv.lease }, 'replaced an invalid liveness record');
-    if (claim.do !== 'claim') return written.modRevision;
+    if (claim.action !== 'claim') return written.modRevision;
     await clock.sleep(claimMs, this.#closed.signal).catch(() => undefined);
     return this.#closed.signal.aborted ? undefined : (await put(written, false))?.modRevision;
   }

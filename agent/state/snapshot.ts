@@ -8,7 +8,7 @@ import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
-import { meshWanted, portOf } from '#plan/node/service-addresses.ts';
+import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf } from '#plan/node/packet-filter/packet-filter.ts';
 import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import { userOf } from '#plan/node/process-users.ts';
@@ -30,7 +30,7 @@ import { supersededView } from '#plan/node/certificates/trust-bundle.ts';
 import type { ApplyContext } from '#agent/apply.ts';
 import { caddyProcess, certifiedHosts } from '#agent/caddy/caddy.ts';
 import type { StoreReading } from './desired.ts';
-import type { Judge } from '#agent/identity/node-certificate.ts';
+import type { CertificateCheck } from '#agent/identity/node-certificate.ts';
 import type { Machine, Observer } from './observe.ts';
 import type { Revocations } from '#agent/identity/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/sidecar/sidecar.ts';
@@ -71,16 +71,16 @@ export class SnapshotMaker {
     const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
     const { clock } = interfaces;
-    const judge: Judge = (certificate) => {
+    const check: CertificateCheck = (certificate) => {
       const superseded = supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() });
-      return { ...this.#revocations.judge(certificate), ...(superseded && { superseded }) };
+      return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
     };
     const waits = waitsOf(executor);
     const processUsers = await this.#context.users.choose(reading.desired.assignments);
     const packetFilter = await this.#packetFilter(machine, reading, busy, processUsers);
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
-    const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, judge);
+    const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
     this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
     const base: NodeSnapshot = {
       nowMs: clock.now(),
@@ -108,7 +108,7 @@ export class SnapshotMaker {
       begun: new Set(reading.desired.begun),
       outputs: this.#context.outputs.kept(),
       hooks: this.#context.hooks.calls(),
-      ...(config.controller && { identity: await this.#context.identity.view(full, judge), trust }),
+      ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
       mesh,
       caddy: this.#caddy(reading, machine, mesh, await this.#certified(reading)),
       busy,
@@ -158,8 +158,8 @@ export class SnapshotMaker {
     const { config, paths } = this.#context;
     return Promise.all(
       localInstancesOf(snapshot).map(async (work) => {
-        const { inbound: _former, ...memory } = work.memory;
-        if (!isEnding(work) || !meshWanted(snapshot, work.assignment)) return { ...work, memory };
+        const { inbound: _previous, ...memory } = work.memory;
+        if (!isEnding(work) || !needsMesh(snapshot, work.assignment)) return { ...work, memory };
         const { service, instance_id } = work.assignment;
         const inbound = await this.#observer.inbound(adminSocket(config, paths, service), service, instance_id);
         return { ...work, memory: inbound === undefined ? memory : { ...memory, inbound } };
@@ -172,10 +172,10 @@ export class SnapshotMaker {
     assignments: readonly Assignment[],
     full: boolean,
     bundle: readonly string[],
-    judge: Judge,
+    check: CertificateCheck,
   ): Promise<MeshSnapshot> {
     const { interfaces, config, paths, mesh, sidecarNames } = this.#context;
-    const { files, certificates, former, kept } = await mesh.view(full);
+    const { files, certificates, previous, kept } = await mesh.view(full);
     const sidecars = (all: readonly ObservedProcess[]): ObservedProcess[] =>
       all.filter((one) => one.spec.labels?.['role'] === sidecarLabels['role']);
     const services = config.mesh.isolation === 'node' ? [undefined] : [...files.keys()];
@@ -207,8 +207,8 @@ export class SnapshotMaker {
       enabled: config.mesh.enabled,
       isolation: config.mesh.isolation,
       files,
-      certificates: new Map([...certificates].map(([service, certificate]) => [service, judge(certificate)])),
-      formerCertificates: former,
+      certificates: new Map([...certificates].map(([service, certificate]) => [service, check(certificate)])),
+      previousCertificates: previous,
       keptCertificates: kept,
       barred: this.#revocations.barred(),
       bundleFile: paths.bundle,

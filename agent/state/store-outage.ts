@@ -57,11 +57,11 @@ export class OutageTimer {
     return { forMs: now - this.#contactMs, triedForMs: now - Math.max(this.#contactMs, this.#startedMs) };
   }
 
-  /** Saves the time for the next run if `wanted`. */
-  async keep(wanted: boolean): Promise<void> {
+  /** Saves the time for the next run if `isNeeded`. */
+  async keep(isNeeded: boolean): Promise<void> {
     const { clock, files, path, bootId } = this.#options;
     const now = clock.monotonic();
-    if (!wanted || (this.#keptTrusted === this.#trusted && now - this.#keptAtMs < keepEveryMs)) return;
+    if (!isNeeded || (this.#keptTrusted === this.#trusted && now - this.#keptAtMs < keepEveryMs)) return;
     const trusted = this.#trusted;
     const kept: Kept = { boot_id: bootId, at: Math.round(clock.now()), for_ms: trusted ? 0 : Math.round(now - this.#contactMs) };
     await files.write(path, `${JSON.stringify(kept)}\n`, 0o600);

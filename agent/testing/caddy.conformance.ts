@@ -40,9 +40,9 @@ export function caddyConformance(name: string, make: () => CaddyUnderTest): void
       const admin = test.admin();
       await admin.put('apps/http/servers/ours', server('127.0.0.1:0'));
       await test.kill();
-      const away = (error: unknown) => (error as PhotonError).code === 'caddy_unreachable';
-      await assert.rejects(admin.config(), away);
-      await assert.rejects(admin.put('apps/http/servers/ours', server('127.0.0.1:0')), away);
+      const unreachable = (error: unknown) => (error as PhotonError).code === 'caddy_unreachable';
+      await assert.rejects(admin.config(), unreachable);
+      await assert.rejects(admin.put('apps/http/servers/ours', server('127.0.0.1:0')), unreachable);
       await test.restartEmpty();
       assert.equal(await servers(admin), undefined);
     });

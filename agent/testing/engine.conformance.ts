@@ -168,16 +168,16 @@ export function engineConformance(name: string, make: () => EngineUnderTest): vo
     it('reports changes', async () => {
       const test = make();
       const engine = on(test);
-      const told = new Set<string>();
-      const subscription = engine.subscribe((instance) => told.add(instance ?? '*'));
+      const notified = new Set<string>();
+      const subscription = engine.subscribe((instance) => notified.add(instance ?? '*'));
       try {
-        const id = await created(test, engine, await test.spec('node-1', 'told-1'));
+        const id = await created(test, engine, await test.spec('node-1', 'notified-1'));
         await engine.start(id);
-        const unit = await unitOf(engine, 'told-1');
+        const unit = await unitOf(engine, 'notified-1');
         assert.ok(unit);
-        told.clear();
+        notified.clear();
         await test.crash(unit);
-        await test.until('the change to be reported', () => Promise.resolve(told.has('told-1')));
+        await test.until('the change to be reported', () => Promise.resolve(notified.has('notified-1')));
       } finally {
         subscription.cancel();
       }

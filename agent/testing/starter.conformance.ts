@@ -60,18 +60,18 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
 
     it('the next agent finds the process, but does not know its exit code', async () => {
       const test = make();
-      const former = test.starter();
-      const started = await former.start({ ...test.spec('adopted'), labels: { role: 'test' } });
+      const previous = test.starter();
+      const started = await previous.start({ ...test.spec('adopted'), labels: { role: 'test' } });
       const next = test.starter();
       const found = await only(next, 'adopted');
       assert.deepEqual([found?.pid, found?.startTime, found?.state], [started.pid, started.startTime, 'running']);
       assert.deepEqual(found?.spec.labels, { role: 'test' });
       assert.equal((await next.start(test.spec('adopted'))).pid, started.pid);
       // The previous agent still runs in this test and saves its child's exit: wait for that, or the file would return after its removal.
-      const told: string[] = [];
-      const subscription = former.subscribe((one) => told.push(one));
+      const notified: string[] = [];
+      const subscription = previous.subscribe((one) => notified.push(one));
       await test.finish(next.stop('adopted', 'SIGKILL', 0));
-      await test.until('the previous agent to report the end', () => Promise.resolve(told.includes('adopted')));
+      await test.until('the previous agent to report the end', () => Promise.resolve(notified.includes('adopted')));
       subscription.cancel();
       await end(test, 'adopted');
     });
@@ -79,12 +79,12 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
     it('reports an exit with its code', async () => {
       const test = make();
       const starter = test.starter();
-      const told: string[] = [];
-      const subscription = starter.subscribe((one) => told.push(one));
+      const notified: string[] = [];
+      const subscription = starter.subscribe((one) => notified.push(one));
       try {
         const { pid } = await starter.start(test.spec('crashing'));
         test.crash('crashing', pid);
-        await test.until('the exit to be reported', () => Promise.resolve(told.includes('crashing')));
+        await test.until('the exit to be reported', () => Promise.resolve(notified.includes('crashing')));
         const exited = await only(starter, 'crashing');
         assert.deepEqual([exited?.state, exited?.exitCode], ['exited', 137]);
       } finally {
@@ -97,12 +97,12 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
       const test = make();
       const { pid } = await test.starter().start(test.spec('foreign'));
       const next = test.starter();
-      const told: string[] = [];
+      const notified: string[] = [];
       await next.list();
-      const subscription = next.subscribe((one) => told.push(one));
+      const subscription = next.subscribe((one) => notified.push(one));
       try {
         test.crash('foreign', pid);
-        await test.until('the exit to be reported', () => Promise.resolve(told.includes('foreign')));
+        await test.until('the exit to be reported', () => Promise.resolve(notified.includes('foreign')));
         assert.equal((await only(next, 'foreign'))?.state, 'exited');
       } finally {
         subscription.cancel();
@@ -117,15 +117,15 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
         starter.replace(test.spec('replaced'), (launch) => test.begin(launch)),
         failed,
       );
-      const former = await starter.start(test.spec('replaced'));
+      const previous = await starter.start(test.spec('replaced'));
       const next = { ...test.spec('replaced'), labels: { program: 'next' } };
       await assert.rejects(starter.replace(next, () => Promise.reject(new Error('no'))));
-      assert.deepEqual(await only(starter, 'replaced'), former);
+      assert.deepEqual(await only(starter, 'replaced'), previous);
       const replaced = await starter.replace(next, async (launch) => {
-        assert.equal((await only(starter, 'replaced'))?.pid, former.pid, 'it is the running one until then');
+        assert.equal((await only(starter, 'replaced'))?.pid, previous.pid, 'it is the running one until then');
         await test.begin(launch);
       });
-      assert.notEqual(replaced.pid, former.pid);
+      assert.notEqual(replaced.pid, previous.pid);
       const found = await only(test.starter(), 'replaced');
       assert.deepEqual([found?.pid, found?.state, found?.spec.labels], [replaced.pid, 'running', { program: 'next' }]);
       test.crash('replaced', replaced.pid);

@@ -137,9 +137,9 @@ export class Joining {
     const parsed = kv && parseEntry(clusterId, kv);
     const record = parsed?.ok ? (parsed.entry.record as WaitingMachine) : undefined;
     const verdict = checkMachine(record, facts.keySha256, clock.now());
-    if (verdict.do === 'wait') return 'written';
-    if (verdict.do === 'list') return (await this.#putWaiting(facts, kv, verdict.isKnown)) ? 'written' : undefined;
-    if (verdict.do === 'refuse') throw waitingRefusal(verdict.reason, facts.request.machine_id);
+    if (verdict.action === 'wait') return 'written';
+    if (verdict.action === 'list') return (await this.#putWaiting(facts, kv, verdict.isKnown)) ? 'written' : undefined;
+    if (verdict.action === 'refuse') throw waitingRefusal(verdict.reason, facts.request.machine_id);
     return {
       admission: verdict.admission,
       actor: record?.decided_by ?? 'operator',
@@ -208,14 +208,14 @@ export class Joining {
       certificate: keyOf(clusterId, 'node-certificate', nodeId),
     };
     const [node, liveness, certificate] = await Promise.all([store.get(keys.node), store.get(keys.liveness), store.get(keys.certificate)]);
-    const standing: ClaimedNode = {
+    const existing: ClaimedNode = {
       declared: node.kv !== undefined,
       alive: liveness.kv !== undefined,
       certified: this.#isCertified(certificate.kv),
       renewed: (certificate.kv?.modRevision ?? 0) > record.revision,
     };
     const candidate: Candidate = { nodeId: request.node_id ?? nodeId, machineId: request.machine_id, keySha256, requestSha256 };
-    const verdict = checkJoin(record.admission, candidate, standing, clock.now());
+    const verdict = checkJoin(record.admission, candidate, existing, clock.now());
     if (!verdict.ok) {
       if (request.token !== undefined && verdict.reason.startsWith('token_')) throw new SpentToken('api_denied', verdict.reason);
       throw refusalOf(verdict.reason, nodeId);
@@ -223,7 +223,7 @@ export class Joining {
     const signed = this.#signing.issue(identity, csr.publicKey);
     const revoked = verdict.used.length > record.admission.used.length ? this.#replaced(certificate.kv, record.actor) : [];
     const act = { actor: record.actor, subject, result: 'done' as const };
-    const guards: Guard[] = standing.alive ? [] : [{ key: keys.liveness, modRevision: 0 }];
+    const guards: Guard[] = existing.alive ? [] : [{ key: keys.liveness, modRevision: 0 }];
     const writes = [
       record.used(verdict.used),
       ...nodeWrites(clusterId, node.kv, nodeOfMachine(nodeId, { ...request, ip: facts.ip }, record.admission, 'provisioning')),

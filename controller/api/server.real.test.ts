@@ -259,10 +259,10 @@ describe('the API for machines', () => {
       assert.deepEqual([taken.status, taken.body['code']], [409, 'identity_taken']);
       assert.match(String(taken.body['next']), /node token create --node node-1 --replace/);
       const key = keyOf(clusterId, 'node-certificate', 'node-2');
-      const { fingerprint_sha256: former } = await recordAt(key);
+      const { fingerprint_sha256: previous } = await recordAt(key);
       const replaced = await join1({ token: await token({ node_id: 'node-2', replace: true }), machine_id: 'm-9' });
       assert.equal(replaced.status, 200, JSON.stringify(replaced.body));
-      const revoked = await recordAt(keyOf(clusterId, 'revoked-certificate', String(former)));
+      const revoked = await recordAt(keyOf(clusterId, 'revoked-certificate', String(previous)));
       assert.deepEqual([revoked['reason'], revoked['reissue']], ['replaced', false], "the previous machine's certificates are revoked");
     });
 
@@ -404,8 +404,8 @@ describe('the API for machines', () => {
     assert.deepEqual([issued['fingerprint_sha256'], issued['serial']], [fingerprint, facts.serial]);
     assert.equal(issued['expires_at'], timestamp(facts.notAfter));
     assert.equal(facts.notAfter - Date.now() > 89 * dayMs, true);
-    const former = issued['former'] as { fingerprint_sha256: string }[];
-    assert.ok(former.some(({ fingerprint_sha256: of }) => of === fingerprintSha256(String(first.body['cert_pem']))));
+    const previous = issued['previous'] as { fingerprint_sha256: string }[];
+    assert.ok(previous.some(({ fingerprint_sha256: of }) => of === fingerprintSha256(String(first.body['cert_pem']))));
     await waitFor(
       'the new certificate',
       async () => (await recordAt(keyOf(clusterId, 'service-certificate', 'iam')))['fingerprint_sha256'] === fingerprint,
@@ -592,9 +592,9 @@ describe('the API for machines', () => {
   test('refused handshakes that a node reports appear in the audit', async () => {
     const own = await start();
     const refusals = [{ service: 'iam', peer: 'spiffe://photoncloud/demo/service/x', reason: 'policy_refuses_mtls', count: 7 }];
-    const told = { path: '/v1/refusals', port: own.address.port };
-    assert.equal((await ask({ refusals }, told)).status, 204);
-    assert.equal((await ask({ refusals: [{ service: 'iam' }] }, told)).status, 400);
+    const target = { path: '/v1/refusals', port: own.address.port };
+    assert.equal((await ask({ refusals }, target)).status, 204);
+    assert.equal((await ask({ refusals: [{ service: 'iam' }] }, target)).status, 400);
     await own.close();
     const act = (await acts()).find(({ action }) => action === 'handshakes_refused');
     assert.deepEqual([act?.['count'], act?.['reason'], act?.['actor']], [7, 'policy_refuses_mtls', refusals[0]?.peer]);
@@ -770,10 +770,10 @@ describe('the API for machines', () => {
   });
 
   test('nothing is issued while the store is unreachable, or refuses writes', async () => {
-    const away = (): Promise<never> => Promise.reject(new PhotonError('store_unreachable', 'etcd at 10.1.2.3 is unreachable'));
+    const unreachable = (): Promise<never> => Promise.reject(new PhotonError('store_unreachable', 'etcd at 10.1.2.3 is unreachable'));
     for (const broken of [
-      { ...bound(store), get: away },
-      { ...bound(store), transact: away },
+      { ...bound(store), get: unreachable },
+      { ...bound(store), transact: unreachable },
     ]) {
       const cut = await start({ store: broken });
       try {

@@ -16,7 +16,7 @@ import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type CertificateRequest, readCsr } from '#pki/x509/csr.ts';
 import { type IssuedLeaf, issueLeaf } from '#pki/ca/issue.ts';
 import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
-import { formerCertificates } from '#plan/security/certificate-lifetime.ts';
+import { previousCertificates } from '#plan/security/certificate-lifetime.ts';
 import { checkReissue } from '#plan/security/revocation.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
@@ -40,7 +40,7 @@ export interface SigningOptions {
   leafLifetimeMs?: number;
 }
 
-export interface CertificateAsk {
+export interface SigningRequest {
   /** The calling node. */
   nodeId: string;
   /** Absent: the node's own certificate. */
@@ -74,7 +74,7 @@ export class Signing {
    * Throws `api_denied` if the caller may not have the certificate, `certificate_invalid` or `too_large` for its request, store_* if it
    * cannot be decided now.
    */
-  async sign(ask: CertificateAsk): Promise<Signed> {
+  async sign(ask: SigningRequest): Promise<Signed> {
     const { clusterId, known } = this.#options;
     const { nodeId, service } = ask;
     const identity: SpiffeIdentity = {
@@ -95,7 +95,7 @@ export class Signing {
     return signed;
   }
 
-  async #record(ask: CertificateAsk, identity: SpiffeIdentity, leaf: IssuedLeaf): Promise<void> {
+  async #record(ask: SigningRequest, identity: SpiffeIdentity, leaf: IssuedLeaf): Promise<void> {
     const { clusterId, store, audit, clock, random } = this.#options;
     const { nodeId, service } = ask;
     const { subject } = leaf;
@@ -103,7 +103,7 @@ export class Signing {
       service === undefined ? keyOf(clusterId, 'node-certificate', nodeId) : keyOf(clusterId, 'issued-certificate', service, nodeId);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const [current, node] = await Promise.all([store.get(key), this.#authorize(ask)]);
-      const revocations = await this.#judgeRevocations(ask, current.kv, attempt > 0);
+      const revocations = await this.#checkRevocations(ask, current.kv, attempt > 0);
       const writes = [...this.recordsOf(identity, ask, leaf, current.kv), ...revocations.writes];
       const action = current.kv ? 'certificate_renewed' : 'certificate_issued';
       const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
@@ -140,15 +140,15 @@ export class Signing {
     const nowMs = clock.now();
     const parsed = current && parseEntry(clusterId, current);
     const before = parsed?.ok ? (parsed.entry.record as CertificateBinding | IssuedCertificate) : undefined;
-    const { former, tooMany } = formerCertificates(before, nowMs, inUse);
+    const { previous, tooMany } = previousCertificates(before, nowMs, inUse);
     const fields = identity.kind === 'node' ? bindingOf(leaf, nowMs) : issuedOf(leaf, nodeId);
     const key =
       identity.kind === 'node'
         ? keyOf(clusterId, 'node-certificate', nodeId)
         : keyOf(clusterId, 'issued-certificate', identity.name, nodeId);
     // Keeps fields that this version does not know; the list of previous certificates is always written again.
-    const { former: _former, ...standing } = before ?? {};
-    const value = encodeRecord({ ...standing, ...fields, ...(former.length > 0 && { former }) });
+    const { previous: _previous, ...existing } = before ?? {};
+    const value = encodeRecord({ ...existing, ...fields, ...(previous.length > 0 && { previous }) });
     const unrevoked = tooMany.filter(({ fingerprint_sha256 }) => !known.revocation(fingerprint_sha256));
     const revoked = unrevoked.map(({ fingerprint_sha256, expires_at }) =>
       revocationWrite(this.#options, {
@@ -172,8 +172,8 @@ export class Signing {
    * Refuses a caller that was revoked during its request, whether by the certificate that it presented or by the latest one on record.
    * `fresh`: reads the store instead of the cached records.
    */
-  async #judgeRevocations(
-    { shown, service }: CertificateAsk,
+  async #checkRevocations(
+    { shown, service }: SigningRequest,
     current: KeyValue | undefined,
     fresh: boolean,
   ): Promise<Required<WriteGroup>> {
@@ -196,7 +196,7 @@ export class Signing {
   }
 
   /** Reads the store itself, as a cached record may be outdated. The returned guard holds while the node exists. */
-  async #authorize({ nodeId, service }: CertificateAsk): Promise<Guard> {
+  async #authorize({ nodeId, service }: SigningRequest): Promise<Guard> {
     const { store, clusterId } = this.#options;
     const [node, assigned] = await Promise.all([
       store.get(keyOf(clusterId, 'node', nodeId)),
@@ -212,10 +212,10 @@ export class Signing {
 export function revocationWrite(
   { clusterId, known }: Pick<SigningOptions, 'clusterId' | 'known'>,
   record: RevokedCertificate,
-  standing = known.revocation(record.fingerprint_sha256),
+  existing = known.revocation(record.fingerprint_sha256),
 ): Write {
   const key = keyOf(clusterId, 'revoked-certificate', record.fingerprint_sha256);
-  return { key, value: encodeRecord(record), expect: standing?.modRevision ?? 0 };
+  return { key, value: encodeRecord(record), expect: existing?.modRevision ?? 0 };
 }
 
 /** A request may name its subject or nothing: a caller that asks for another name gets no certificate at all. */

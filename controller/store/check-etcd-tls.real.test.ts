@@ -20,11 +20,11 @@ const clusterId = 'demo';
 test('etcd accepts the next CA after a start with its root; a store without TLS or of another CA blocks no rotation', async () => {
   const caDir = await mkdtemp(join(tmpdir(), 'photoncloud-ca-'));
   const certificates = new StoreCertificates(clusterId);
-  const former = certificates.authorities;
+  const previous = certificates.authorities;
   const next = createAuthorities({ clusterId, now: Date.now() });
-  for (const one of [former, next]) await saveAuthorities(caDir, one);
+  for (const one of [previous, next]) await saveAuthorities(caDir, one);
   const authorities = await openCaDirectory({ caDir, clusterId, clock: systemClock, log: silentLog });
-  const both = { authorities: [...recordsOf(former, 'signing', 0), ...recordsOf(next, 'published', 0)] };
+  const both = { authorities: [...recordsOf(previous, 'signing', 0), ...recordsOf(next, 'published', 0)] };
   const look = async (endpoints: readonly string[]): Promise<ReturnType<EtcdTlsCheck['current']>> => {
     authorities.apply(undefined);
     let changes = 0;
@@ -37,11 +37,11 @@ test('etcd accepts the next CA after a start with its root; a store without TLS 
   };
   let etcd = await startEtcd({ tls: certificates.tls() });
   try {
-    assert.deepEqual(await look(etcd.endpoints), { takes: [former.issuing.caId], shows: [former.root.caId] });
+    assert.deepEqual(await look(etcd.endpoints), { takes: [previous.issuing.caId], shows: [previous.root.caId] });
     await etcd.stop();
-    writeFileSync(certificates.caFile, former.root.certPem + next.root.certPem);
+    writeFileSync(certificates.caFile, previous.root.certPem + next.root.certPem);
     etcd = await startEtcd({ tls: certificates.tls() });
-    const ids = [former, next].map(({ issuing }) => issuing.caId);
+    const ids = [previous, next].map(({ issuing }) => issuing.caId);
     assert.deepEqual((await look(etcd.endpoints))?.takes.toSorted(), ids.toSorted());
     assert.equal(await look(['http://127.0.0.1:1']), undefined);
     const others = new StoreCertificates('others');

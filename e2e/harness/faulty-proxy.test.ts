@@ -79,10 +79,10 @@ test('if the proxy holds an answer and cuts the connection, the request arrives 
 });
 
 test('a refusing proxy resets existing and new connections', async () => {
-  const standing = await open();
+  const existing = await open();
   await waitFor('a connection', () => proxy.connections > 0);
   proxy.refuse(true);
-  await waitFor('its end', () => standing.destroyed);
+  await waitFor('its end', () => existing.destroyed);
   const fresh = connect(proxy.port, '127.0.0.1');
   fresh.on('error', () => {});
   await waitFor('its end', () => fresh.destroyed);

@@ -82,14 +82,14 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL'] as const) {
 }
 
 test('if a test run and its guard are killed, the next run removes everything they left', async () => {
-  const former = await startRun('host');
-  const guards = childrenOf(former.pid).filter(([, command]) => command.includes(' guard '));
+  const previous = await startRun('host');
+  const guards = childrenOf(previous.pid).filter(([, command]) => command.includes(' guard '));
   assert.equal(guards.length, 1);
   for (const [pid] of guards) process.kill(pid, 'SIGKILL');
-  await former.end('SIGKILL');
-  assert.ok(await former.isLeft());
+  await previous.end('SIGKILL');
+  assert.ok(await previous.isLeft());
   const next = await startRun();
-  assert.equal(await former.isLeft(), false);
+  assert.equal(await previous.isLeft(), false);
   await next.end('SIGTERM');
   await waitFor('its end', async () => !(await next.isLeft()));
 });

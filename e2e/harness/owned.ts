@@ -43,12 +43,12 @@ export function guardChildren(): void {
   process.env[ownerVariable] = self;
 }
 
-let formerEnded: Promise<void> | undefined;
+let previousEnded: Promise<void> | undefined;
 
 /** Creates a directory of this run. The first call also removes everything that killed runs have left. */
 export async function ownDirectory(kind: keyof typeof kinds, name?: string): Promise<string> {
   guardChildren();
-  await (formerEnded ??= endFormer());
+  await (previousEnded ??= endPrevious());
   const id = randomBytes(4).toString('hex');
   const dir = join(tmpdir(), `${kinds[kind]}${name === undefined ? '' : `${name}-`}${id}`);
   mkdirSync(dir, { mode: 0o755 });
@@ -57,7 +57,7 @@ export async function ownDirectory(kind: keyof typeof kinds, name?: string): Pro
 }
 
 /** Removes everything that killed runs have left, in another process. A failure is reported, and does not stop this run. */
-async function endFormer(): Promise<void> {
+async function endPrevious(): Promise<void> {
   if (Object.values(kinds).every((prefix) => abandoned(prefix).length === 0) && processesOfAbandoned().length === 0) return;
   await new Promise<void>((resolve) => {
     const remover = spawn(process.execPath, [removeProgram], { stdio: ['ignore', 'ignore', 'inherit'] });

@@ -287,8 +287,8 @@ export function steadyCalls(
   return {
     samples,
     more: async (count) => {
-      const wanted = samples.length + count;
-      await waitFor(`${count} more calls`, () => samples.length >= wanted);
+      const expected = samples.length + count;
+      await waitFor(`${count} more calls`, () => samples.length >= expected);
     },
     stop: async () => {
       over.abort();

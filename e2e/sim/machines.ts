@@ -150,11 +150,11 @@ export class Machines {
 
 /** Whether the agent's cached state allows it to stop an instance on its own: in a long outage, or for a restart. */
 function mayStopAlone(node: SimulatedNode, instance: string): boolean {
-  const kept = JSON.parse(node.host.files.read(`/data/${node.id}/state/wanted.json`) ?? '{}') as {
-    wanted?: { assignments?: Assignment[]; leaving?: Assignment[] };
+  const kept = JSON.parse(node.host.files.read(`/data/${node.id}/state/desired.json`) ?? '{}') as {
+    desired?: { assignments?: Assignment[]; leaving?: Assignment[] };
   };
   // For an invalid assignment, the last valid version is in the list `leaving`.
-  const all = [...(kept.wanted?.assignments ?? []), ...(kept.wanted?.leaving ?? [])];
+  const all = [...(kept.desired?.assignments ?? []), ...(kept.desired?.leaving ?? [])];
   const known = all.find((one) => one.instance_id === instance);
   return known?.stop_after_s !== undefined || known?.health.restart_after_s !== undefined;
 }

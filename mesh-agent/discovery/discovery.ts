@@ -408,7 +408,7 @@ function describeTarget(records: Records, serviceKey: string): Target {
   const broken = records.isBroken(serviceKey);
   const instances = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
-  const wanted = instances.filter(({ desired }) => hasPort && (desired ?? 'running') === 'running');
+  const callable = instances.filter(({ desired }) => hasPort && (desired ?? 'running') === 'running');
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
     exists: found !== undefined || broken || instances.length > 0,
@@ -418,12 +418,12 @@ function describeTarget(records: Records, serviceKey: string): Target {
     protocol: found?.protocol,
     stack: found?.stack,
     traffic: found?.traffic,
-    endpoints: endpointsOf(wanted),
-    isStarting: wanted.some(({ state }) => state === 'starting'),
+    endpoints: endpointsOf(callable),
+    isStarting: callable.some(({ state }) => state === 'starting'),
   };
   const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
     port,
-    { ...target, protocol, endpoints: endpointsOf(wanted, port), extra: new Map() },
+    { ...target, protocol, endpoints: endpointsOf(callable, port), extra: new Map() },
   ]);
   return { ...target, extra: new Map(extra) };
 }
@@ -434,15 +434,15 @@ function atPort(target: Target, port: number | undefined): Target {
 }
 
 /** `port`: an extra one, which instances of another revision may lack. */
-function endpointsOf(wanted: readonly ServiceInstance[], port?: number): Endpoint[] {
+function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpoint[] {
   const extraOf = ({ extra_ports: extra = [] }: ServiceInstance): InstancePort | undefined => extra.find((one) => one.port === port);
-  const reached = port === undefined ? wanted : wanted.filter(extraOf);
+  const reached = port === undefined ? callable : callable.filter(extraOf);
   const ready = reached.filter(({ state }) => state === 'ready');
   // If the agent of a node is disconnected, its apps may still run: better than no instance.
   const others = reached.filter((one) => isSlow(one) || (one.state === 'unhealthy' && one.reason_code === 'node_lost'));
   // Until an instance has a new port, its calls reach the main one of earlier instances, as before the change.
-  const former = port === undefined ? [] : wanted.filter((one) => one.state === 'ready' && !extraOf(one));
-  return ([ready, others].find((found) => found.length > 0) ?? former).map((one) => {
+  const previous = port === undefined ? [] : callable.filter((one) => one.state === 'ready' && !extraOf(one));
+  return ([ready, others].find((found) => found.length > 0) ?? previous).map((one) => {
     const extra = extraOf(one);
     return { instanceId: one.instance_id, ip: one.ip, port: extra?.app_port ?? one.port, meshPort: (extra ?? one).mesh_port };
   });

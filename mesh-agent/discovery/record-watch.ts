@@ -79,7 +79,7 @@ export class Records {
    */
   #isBehind = false;
   #checking = false;
-  #checkWanted = false;
+  #isCheckDue = false;
   #saveTimer: { cancel(): void } | undefined;
   #retryTimer: { cancel(): void } | undefined;
   #closed = false;
@@ -197,17 +197,17 @@ export class Records {
 
   /** Checks the store's identity before its deletions are trusted. */
   async #check(): Promise<void> {
-    this.#checkWanted = true;
+    this.#isCheckDue = true;
     if (this.#checking) return;
     this.#checking = true;
     try {
       await this.#mirror?.ready;
-      while (this.#checkWanted && !this.#closed) {
-        this.#checkWanted = false;
+      while (this.#isCheckDue && !this.#closed) {
+        this.#isCheckDue = false;
         // The memory may advance during the read, which is at least as new as the memory before it.
         const { memory } = this.#options.known;
         const own = await Promise.all([this.#metaKey, this.#historyKey].map((key) => this.#options.store.get(key)));
-        if (!this.#closed) this.#judge(memory, own);
+        if (!this.#closed) this.#evaluate(memory, own);
       }
     } catch (thrown) {
       if (this.#closed) return;
@@ -226,7 +226,7 @@ export class Records {
     );
   }
 
-  #judge(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
+  #evaluate(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
     const { clusterId, known, log } = this.#options;
     const read = (key: string): ReturnType<typeof parseEntry> => {
       const kv = own.find((one) => one.kv?.key === key)?.kv;

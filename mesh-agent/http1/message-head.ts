@@ -116,9 +116,9 @@ function keepsAlive(connection: string | undefined, minor: 0 | 1): boolean {
 
 /** An upgrade to h2c would bypass the checks of this proxy (RFC 9113 has removed it). */
 function upgradeOf(fields: Fields, connection: string | undefined): string | undefined {
-  const wanted = fields.get('upgrade');
-  if (wanted === undefined || !tokensOf(connection).includes('upgrade')) return undefined;
-  return tokensOf(wanted).includes('h2c') ? undefined : wanted;
+  const requested = fields.get('upgrade');
+  if (requested === undefined || !tokensOf(connection).includes('upgrade')) return undefined;
+  return tokensOf(requested).includes('h2c') ? undefined : requested;
 }
 
 function isAuthority(target: string): boolean {

@@ -219,8 +219,8 @@ export class ChunkScanner {
     } else throw new BadMessage('the size of a chunk is not a number');
   }
 
-  #expect(byte: number, wanted: number): void {
-    if (byte !== wanted) throw new BadMessage('a chunk does not end after its size');
+  #expect(byte: number, expected: number): void {
+    if (byte !== expected) throw new BadMessage('a chunk does not end after its size');
   }
 
   #readTrailers(bytes: Buffer, from: number): void {

@@ -239,8 +239,8 @@ class Exchange implements RequestUser, AnswerUser {
   #inform(answer: AnswerHead): 'again' {
     const { downstream, request, dropFromAnswer } = this.#options;
     // Only a client that asked for status 100 expects it.
-    const wanted = answer.status !== 100 || (request.fields.get('expect') ?? '').toLowerCase().includes('100-continue');
-    if (wanted && request.minor === 1) downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer));
+    const isExpected = answer.status !== 100 || (request.fields.get('expect') ?? '').toLowerCase().includes('100-continue');
+    if (isExpected && request.minor === 1) downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer));
     return 'again';
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { judge, type Verdict } from './liveness.ts';
+import { checkLiveness, type Verdict } from './liveness.ts';
 
 /** Seconds since the last byte, the last part of a response, and the last ping; pings since that part. */
 const rows: [heardS: number, answeredS: number, pingedS: number | undefined, pings: number, verdict: Verdict][] = [
@@ -25,10 +25,13 @@ test('a silent peer is pinged, then gets no new requests, then is lost', () => {
       pingedAt: pingedS === undefined ? undefined : at(pingedS),
       pings,
     };
-    assert.equal(judge(contact, now, 60_000), verdict, JSON.stringify(contact));
+    assert.equal(checkLiveness(contact, now, 60_000), verdict, JSON.stringify(contact));
   }
 });
 
 test('an app on this machine that is busy for an hour is not lost', () => {
-  assert.equal(judge({ lastReceivedAt: 0, lastResponseAt: 0, pingedAt: 3000, pings: 1 }, 3_600_000, Number.POSITIVE_INFINITY), 'silent');
+  assert.equal(
+    checkLiveness({ lastReceivedAt: 0, lastResponseAt: 0, pingedAt: 3000, pings: 1 }, 3_600_000, Number.POSITIVE_INFINITY),
+    'silent',
+  );
 });

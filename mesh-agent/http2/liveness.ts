@@ -22,7 +22,7 @@ const pausesMs = [3000, 30_000, 310_000] as const;
 const silentMs = 3000;
 
 /** `lostMs`: how long a ping may stay unanswered. */
-export function judge({ lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact, now: number, lostMs: number): Verdict {
+export function checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact, now: number, lostMs: number): Verdict {
   if (pingedAt !== undefined && pingedAt > lastReceivedAt) {
     const waitedMs = now - pingedAt;
     if (waitedMs >= lostMs) return 'lost';

@@ -9,7 +9,7 @@ import type { Field } from '#http2/field.ts';
 import { errors } from '#http2/frames.ts';
 import type { Http2Limits } from '#http2/limits.ts';
 import type { Stream, StreamUser } from '#http2/stream.ts';
-import { judge } from './liveness.ts';
+import { checkLiveness } from './liveness.ts';
 
 export interface SessionOptions {
   /** Of the client whose requests it carries. */
@@ -117,7 +117,7 @@ export class Session {
   #checkLiveness(now: number): void {
     const { lastReceivedAt, lastResponseAt } = this.#connection;
     if (lastResponseAt > (this.#pingedAt ?? 0)) this.#pings = 0;
-    const verdict = judge({ lastReceivedAt, lastResponseAt, pingedAt: this.#pingedAt, pings: this.#pings }, now, this.#lostMs);
+    const verdict = checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt: this.#pingedAt, pings: this.#pings }, now, this.#lostMs);
     this.#isSilent = verdict === 'silent';
     if (verdict === 'lost') return this.#connection.refuse(errors.none, 'the server does not answer');
     if (verdict !== 'ping') return;

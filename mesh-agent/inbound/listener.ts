@@ -53,7 +53,7 @@ export interface InboundOptions {
   clusterId: string;
   instance: InstanceConfig;
   identity: Identity | undefined;
-  judge: (caller: Caller) => Verdict;
+  check: (caller: Caller) => Verdict;
   revoked: () => ReadonlySet<string>;
   /** Whether the service has another instance that accepts calls. */
   hasOther: () => boolean;
@@ -93,7 +93,7 @@ interface Connection {
   joined: Joined | undefined;
 }
 
-type Judged = { ok: true } | { ok: false; reason: string; message: string };
+type Checked = { ok: true } | { ok: false; reason: string; message: string };
 
 export class Inbound {
   readonly #options: InboundOptions;
@@ -218,13 +218,13 @@ export class Inbound {
   }
 
   /** Call this after a change of policies, revocations or the service's record. */
-  judgeAgain(): void {
+  recheck(): void {
     for (const connection of this.#connections) {
       if (!connection.caller) continue;
       const wasAllowed = !connection.denial;
-      const judged = this.#judge(connection);
+      const checked = this.#check(connection);
       const denial = wasAllowed ? this.#denialOf(connection) : undefined;
-      if (!judged.ok) this.#refuse(connection, judged.reason, `${judged.message} (the connection was open)`);
+      if (!checked.ok) this.#refuse(connection, checked.reason, `${checked.message} (the connection was open)`);
       else if (denial) this.#refuse(connection, 'access_denied', `${denial.message} (the connection was open)`, denial.rule);
       else if (this.#presentedRevoked(connection)) this.#closeRevoked(connection);
     }
@@ -348,7 +348,7 @@ export class Inbound {
   }
 
   /** For a caller that uses too much. Not logged, as it may try again at once. */
-  #turnAway({ spiffeId, stream }: Connection, reason: 'too_many_connections' | 'overloaded'): void {
+  #reject({ spiffeId, stream }: Connection, reason: 'too_many_connections' | 'overloaded'): void {
     const { metrics, refusals, service } = this.#options;
     metrics.refusals.inc({ service, reason });
     refusals.note(service, spiffeId, reason);
@@ -381,11 +381,11 @@ export class Inbound {
     const giveUp = clock.deadline(limits.handshakeMs, contain('connection', { destroy: () => tcp.destroy() }, late));
     connection.shown = identity.fingerprintSha256;
     const count = (result: 'ok' | 'refused' | 'failed'): void => metrics.handshakes.inc({ service, side: 'inbound', result });
-    let judged: Judged;
+    let checked: Checked;
     try {
       const { tls, facts } = await acceptTls(tcp, identity.ownContext);
       this.#secured(connection, tls);
-      judged = this.#judgeTls(connection, tls, facts);
+      checked = this.#checkTls(connection, tls, facts);
     } catch (thrown) {
       count('failed');
       // A closed connection was refused for another reason, or by the caller.
@@ -395,8 +395,8 @@ export class Inbound {
     } finally {
       giveUp();
     }
-    count(judged.ok ? 'ok' : 'refused');
-    if (!judged.ok) return this.#refuse(connection, judged.reason, judged.message);
+    count(checked.ok ? 'ok' : 'refused');
+    if (!checked.ok) return this.#refuse(connection, checked.reason, checked.message);
     // The certificate may have been revoked and replaced during the handshake.
     if (this.#presentedRevoked(connection)) return this.#closeRevoked(connection);
     await this.#serve(connection, undefined);
@@ -410,12 +410,12 @@ export class Inbound {
     tls.once('close', () => connection.tcp.destroy());
   }
 
-  #judgeTls(connection: Connection, tls: TLSSocket, facts: TlsFacts): Judged {
+  #checkTls(connection: Connection, tls: TLSSocket, facts: TlsFacts): Checked {
     if (tls.isSessionReused()) return { ok: false, reason: 'session_resumed', message: 'a resumed session skips the checks' };
     const chain = presentedLeaf(tls);
     if (chain.length === 0) {
       connection.caller = { transport: 'tls' };
-      return this.#judge(connection);
+      return this.#check(connection);
     }
     const verdict = verifyPeer(chain, {
       anchors: this.#identity?.anchors ?? [],
@@ -432,13 +432,13 @@ export class Inbound {
       return { ok: false, reason: 'wrong_kind', message: `${verdict.spiffeId} is a node, but only services may call services` };
     }
     connection.caller = { transport: 'mtls', source: verdict.identity.name };
-    return this.#judge(connection);
+    return this.#check(connection);
   }
 
   async #plain(connection: Connection, protocol: Exclude<Spoken, 'tls' | 'closed'>): Promise<void> {
     connection.caller = { transport: 'plain' };
-    const judged = this.#judge(connection);
-    if (!judged.ok) return this.#refuse(connection, judged.reason, judged.message);
+    const checked = this.#check(connection);
+    if (!checked.ok) return this.#refuse(connection, checked.reason, checked.message);
     if (protocol === 'silent' && this.#instance.protocol !== 'tcp') {
       return this.#refuse(connection, 'silent', `no data within ${this.#options.limits.handshakeMs} ms`);
     }
@@ -446,13 +446,13 @@ export class Inbound {
   }
 
   /** Checks revocation, then policies, as both may change while a connection is open. Sets `denial`: such a caller gets the reason later. */
-  #judge(connection: Connection): Judged {
+  #check(connection: Connection): Checked {
     const { caller, fingerprint } = connection;
     if (!caller) return { ok: false, reason: 'unknown_caller', message: 'the caller is not identified' };
     if (fingerprint !== undefined && this.#options.revoked().has(fingerprint)) {
       return { ok: false, reason: 'revoked', message: `the certificate ${fingerprint} is revoked` };
     }
-    const { admitted, rule, access } = this.#options.judge(caller);
+    const { admitted, rule, access } = this.#options.check(caller);
     connection.denial = access.allowed ? undefined : access.rule;
     if (admitted) return { ok: true };
     return {
@@ -515,7 +515,7 @@ export class Inbound {
     this.#unidentified.delete(connection);
     this.#noteCaller(connection);
     const client = this.#clientOf(connection);
-    if (!client.connect(connection.tcp)) return this.#turnAway(connection, 'too_many_connections');
+    if (!client.connect(connection.tcp)) return this.#reject(connection, 'too_many_connections');
     metrics.inboundConnections.inc({ service, transport: caller?.transport ?? 'plain' });
     // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
     if (!this.#options.sendsPeer() && !denial) return this.#passFor(client, connection);
@@ -531,7 +531,7 @@ export class Inbound {
       await client.call(() => this.#pass(connection, client));
     } catch (thrown) {
       if (!(thrown instanceof CallFailure)) throw thrown;
-      this.#turnAway(connection, 'overloaded');
+      this.#reject(connection, 'overloaded');
     }
   }
 

@@ -167,8 +167,8 @@ export class Connections {
     const found = this.#routing.table(target)?.target;
     const hasMeshPort =
       transport !== 'plain' || found?.endpoints.some((one) => keyOfEndpoint(one) === endpoint && one.meshPort !== undefined);
-    const wanted = found && this.#routing.dial(target, found, hasMeshPort === true);
-    const weak = wanted !== undefined && ('refused' in wanted || strength[wanted.transport] > strength[transport]);
+    const desired = found && this.#routing.dial(target, found, hasMeshPort === true);
+    const weak = desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
     if (!revoked && !weak) return;
     log.warn({ target, endpoint, reason: revoked ? 'revoked' : 'policy' }, 'closed an open connection to another service');
     resetStream(stream);

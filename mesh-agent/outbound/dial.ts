@@ -110,7 +110,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       giveUp();
       tls.removeListener('error', onError);
       tls.removeListener('close', onClose);
-      const verdict = judgeServer(tls, identity, options);
+      const verdict = checkServer(tls, identity, options);
       if (!verdict.ok) {
         options.onRefused(verdict);
         return fail(new CallFailure('identity_mismatch', `${host}:${port} is not ${options.service}: ${verdict.message}`));
@@ -123,7 +123,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
   });
 }
 
-function judgeServer(tls: TLSSocket, identity: Identity, options: DialOptions): ReturnType<typeof verifyPeer> {
+function checkServer(tls: TLSSocket, identity: Identity, options: DialOptions): ReturnType<typeof verifyPeer> {
   if (tls.isSessionReused()) return { ok: false, reason: 'tls_unauthorized', message: 'the session was resumed, which skips the checks' };
   return verifyPeer(presentedLeaf(tls), {
     anchors: identity.anchors,

@@ -191,7 +191,8 @@ const malformedAnswers: AnswerRow[] = [
     'unread',
   ),
 ];
-const valuesOf = ({ fields: answer }: Message, ...wanted: string[]): (string | undefined)[] => wanted.map((name) => valueOf(answer, name));
+const valuesOf = ({ fields: answer }: Message, ...desired: string[]): (string | undefined)[] =>
+  desired.map((name) => valueOf(answer, name));
 const bodyIs = (body: string): AnswerOutcome => passed((answer) => assert.equal(Buffer.concat(answer.body).toString(), body));
 
 /** The app refuses the first attempt unprocessed and answers the next one. */

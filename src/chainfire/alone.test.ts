@@ -80,14 +80,14 @@ test('a watch from the compacted revision gets the deletions of that revision, a
   await put('compacted', '1');
   const deleted = (await remove('compacted')).header?.revision ?? 0;
   await compact(deleted);
-  const told = watch();
-  told.send({ create_request: { key: Buffer.from('compacted'), start_revision: deleted } });
-  assert.ok((await told.next()).created);
+  const stream = watch();
+  stream.send({ create_request: { key: Buffer.from('compacted'), start_revision: deleted } });
+  assert.ok((await stream.next()).created);
   assert.deepEqual(
-    (await told.next()).events.map((event) => wire.Event.decode(event).type),
+    (await stream.next()).events.map((event) => wire.Event.decode(event).type),
     [wire.eventTypes.delete],
   );
-  told.end();
+  stream.end();
   const { revision = 0 } = (await put('compacted', '2')).header ?? {};
   await compact(revision);
   assert.equal((await read({ key: Buffer.from('compacted') })).kvs.length, 1);
@@ -123,7 +123,7 @@ test('during a long list other requests are answered, and the list shows one rev
     });
   const own = new Client(server.url);
   try {
-    await write('former', (at) => `list/${at}`);
+    await write('previous', (at) => `list/${at}`);
     const began: string[] = [];
     const begin = (name: string, request: Draft<wire.RangeRequest>) => {
       const call = own.open('KV/Range', wire.RangeRequest, wire.RangeResponse);
@@ -143,7 +143,7 @@ test('during a long list other requests are answered, and the list shows one rev
     long.stream.resume();
     const { kvs, count } = await answer;
     const values = kvs.map((kv) => wire.KeyValue.decode(kv).value.toString('latin1', 0, 6));
-    assert.deepEqual([count, values.length, new Set(values)], [10_000, 10_000, new Set(['former'])]);
+    assert.deepEqual([count, values.length, new Set(values)], [10_000, 10_000, new Set(['previous'])]);
     assert.equal(began[0], 'short');
   } finally {
     own.close();
@@ -183,10 +183,10 @@ for (const [name, removeAll] of Object.entries(removals)) {
     });
     const { revision = 0 } = (await put('before')).header ?? {};
     const all = { key: Buffer.from('many/'), range_end: Buffer.from('many0') };
-    const told = watch();
+    const stream = watch();
     for (const fragment of [false, true]) {
-      told.send({ create_request: { ...all, fragment, prev_kv: true } });
-      assert.ok((await told.next()).created);
+      stream.send({ create_request: { ...all, fragment, prev_kv: true } });
+      assert.ok((await stream.next()).created);
     }
     const over = new AbortController();
     const removing = removeAll(ID).finally(() => over.abort());
@@ -204,7 +204,7 @@ for (const [name, removeAll] of Object.entries(removals)) {
     assert.equal((await later).header?.revision, revision + 2);
     const events = new Map<number, Buffer[][]>();
     while ([0, 1].some((id) => (events.get(id) ?? []).flat().length < manyKeys)) {
-      const answer = await told.next();
+      const answer = await stream.next();
       events.set(answer.watch_id, [...(events.get(answer.watch_id) ?? []), answer.events]);
       const isLast = (events.get(answer.watch_id) ?? []).flat().length === manyKeys;
       assert.equal(answer.fragment, !isLast);
@@ -216,7 +216,7 @@ for (const [name, removeAll] of Object.entries(removals)) {
       assert.deepEqual([event.type, wire.KeyValue.decode(event.kv).mod_revision], [wire.eventTypes.delete, revision + 1]);
       assert.equal(wire.KeyValue.decode(event.prev_kv).value.length, 100);
     }
-    told.end();
+    stream.end();
   });
 }
 
@@ -332,7 +332,7 @@ test('a client with thousands of watches that are behind gets all events, and do
     }
     let events = 0;
     const over = new AbortController();
-    const told = (async () => {
+    const stream = (async () => {
       while (events < watches * 19) events += (await behind.next()).events.length;
       over.abort();
     })();
@@ -341,7 +341,7 @@ test('a client with thousands of watches that are behind gets all events, and do
       await read({ key: Buffer.from('old/0') });
       reads++;
     }
-    await told;
+    await stream;
     assert.ok(reads > 50, `only ${reads} reads were answered in the meantime`);
   } finally {
     greedy.close();

@@ -74,17 +74,17 @@ test(`after ${kills} kills no acknowledged write is missing`, async () => {
   const watch = last.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
   watch.send({ create_request: { key: Buffer.from([0]), range_end: Buffer.from([0]), start_revision: 2 } });
   const newest = [...acknowledged.keys()].reduce((a, b) => Math.max(a, b), 0);
-  const told = new Map<number, string>();
+  const reported = new Map<number, string>();
   let before = 1;
   while (before < newest) {
     for (const event of (await watch.next()).events.map((bytes) => wire.KeyValue.decode(wire.Event.decode(bytes).kv))) {
       assert.equal(event.mod_revision, before + 1, 'the watch sends each revision once, in order');
       before = event.mod_revision;
-      told.set(before, `${event.key.toString()}=${event.value.toString()}`);
+      reported.set(before, `${event.key.toString()}=${event.value.toString()}`);
     }
   }
   assert.ok(acknowledged.size > kills * writers);
-  for (const { revision, key, value } of acknowledged.values()) assert.equal(told.get(revision), `${key}=${value}`);
+  for (const { revision, key, value } of acknowledged.values()) assert.equal(reported.get(revision), `${key}=${value}`);
 });
 
 test('the copy that remains after a kill during defragmentation is removed at the next start', async () => {

@@ -54,7 +54,7 @@ function withHeader<T extends object>({ ids, revision }: Store, answer: T): T {
 }
 
 async function written<T extends object>(store: Store, { client }: Caller, run: () => T): Promise<T> {
-  return withHeader(store, await store.writes.do(run, client));
+  return withHeader(store, await store.writes.run(run, client));
 }
 
 async function writtenInSteps<T extends object>(store: Store, { client }: Caller, run: () => Steps<T>): Promise<T> {

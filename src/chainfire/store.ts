@@ -101,7 +101,7 @@ export class Store {
     while (this.#reserve.use(() => data.root.transactionSync(() => this.keyspace.undoSome())));
     this.#keepReserve();
     this.#every(leaseLookMs, () => this.#endLeases());
-    this.#every(noteLeasesMs, () => this.writes.do(() => this.leases.noteAll()));
+    this.#every(noteLeasesMs, () => this.writes.run(() => this.leases.noteAll()));
     this.#every(compactLookMs, () => this.#compactAutomatically());
     if (this.keyspace.compacted > 0) void this.#clean();
   }
@@ -200,7 +200,7 @@ export class Store {
   // ---------------------------------------------------------------- compaction
 
   async compact(revision: number): Promise<void> {
-    await this.writes.do(() => {
+    await this.writes.run(() => {
       if (revision > this.revision) throw refused('future_revision');
       if (revision <= this.keyspace.compacted) throw refused('compacted');
       this.keyspace.compacted = revision;
@@ -221,7 +221,7 @@ export class Store {
         await this.readers.finished(compacted);
         if (this.#isClosing) return;
         history.cleaned = compacted;
-        while ((await this.writes.do(() => this.#cleanSome(compacted))) && !this.#isClosing);
+        while ((await this.writes.run(() => this.#cleanSome(compacted))) && !this.#isClosing);
       } catch (thrown) {
         this.#options.onFault('compaction', thrown);
       }
@@ -331,7 +331,7 @@ export class Store {
   async close(): Promise<void> {
     this.#isClosing = true;
     for (const timer of this.#timers) clearInterval(timer);
-    await this.writes.do(() => this.leases.noteAll());
+    await this.writes.run(() => this.leases.noteAll());
     await this.#data.close();
   }
 }

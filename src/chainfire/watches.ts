@@ -314,18 +314,18 @@ class WatchSession implements Listener<WatchRequest> {
 
   /** `changes` are all changes after the last published revision up to `revision`. */
   publish(changes: readonly Change[], revision: number): void {
-    const wanted = new Map<Watch, Change[]>();
+    const byWatch = new Map<Watch, Change[]>();
     const want = (watch: Watch, change: Change): void => {
-      const before = wanted.get(watch);
+      const before = byWatch.get(watch);
       if (before) before.push(change);
-      else wanted.set(watch, [change]);
+      else byWatch.set(watch, [change]);
     };
     for (const change of changes) {
       if (this.#ofKeys.size > 0) for (const watch of this.#ofKeys.get(change.key.toString('latin1')) ?? []) want(watch, change);
       for (const watch of this.#ofRanges) if (holds(watch.range, change.key)) want(watch, change);
     }
     this.#publishedRevision = revision;
-    for (const [watch, own] of wanted) {
+    for (const [watch, own] of byWatch) {
       if (!this.#isSlow) {
         this.#sendEvents(watch, own);
         continue;

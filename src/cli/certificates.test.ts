@@ -26,7 +26,7 @@ const subject = (holder: string): string => `spiffe://photoncloud/demo/${holder}
 /** `web` runs on two nodes, one with a recently renewed certificate; `old` is due for renewal, `late` has expired. */
 async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
   const context = testContext(options);
-  const issue = (service: string, node: string, from: number, until: number, former: object[] = []): Promise<number> =>
+  const issue = (service: string, node: string, from: number, until: number, previous: object[] = []): Promise<number> =>
     putAs(context, keyOf('demo', 'issued-certificate', service, node), {
       subject: subject(`service/${service}`),
       node_id: node,
@@ -35,11 +35,11 @@ async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise
       not_before: day(from),
       expires_at: day(until),
       fingerprint_sha256: print(`${service}@${node}`),
-      ...(former.length > 0 && { former }),
+      ...(previous.length > 0 && { previous }),
     });
-  const former = { fingerprint_sha256: print('former'), expires_at: day(25) };
+  const previous = { fingerprint_sha256: print('previous'), expires_at: day(25) };
   await issue('web', 'n1', -1, 89);
-  await issue('web', 'n2', -5, 85, [former]);
+  await issue('web', 'n2', -5, 85, [previous]);
   await issue('old', 'n1', -70, 20);
   await issue('late', 'n1', -100, -10);
   const node = { subject: subject('node/n1'), ca_id: 'issuing', expires_at: day(80), last_rotated_at: day(-10) };
@@ -109,7 +109,7 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
   assert.deepEqual(
     (await revoked(context)).map((one) => [one.fingerprint_sha256, one.node_id, one.revoked_at, one.reissue]),
     [
-      [print('former'), 'n2', day(0), true],
+      [print('previous'), 'n2', day(0), true],
       [print('web@n2'), 'n2', day(0), true],
     ],
   );
@@ -186,7 +186,7 @@ test('renew revokes after some minutes, so that owners get replacements first, a
   assert.deepEqual(
     (await revoked(context)).map((one) => [one.fingerprint_sha256, one.revoked_at, one.reissue]),
     [
-      [print('former'), '2026-12-01T00:10:00.000Z', true],
+      [print('previous'), '2026-12-01T00:10:00.000Z', true],
       [print('web@n1'), day(0), true],
       [print('web@n2'), '2026-12-01T00:10:00.000Z', true],
     ],

@@ -387,11 +387,11 @@ describe('records', () => {
     const ctl = new Ctl();
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
-    const wanted = [3, 4, 5, 6];
+    const expected = [3, 4, 5, 6];
     const all = await Promise.all(
-      wanted.map((replicas) => ctl.run(['apply', '-f', '-'], { input: JSON.stringify({ kind: 'Service', ...service, replicas }) })),
+      expected.map((replicas) => ctl.run(['apply', '-f', '-'], { input: JSON.stringify({ kind: 'Service', ...service, replicas }) })),
     );
-    const written = wanted.filter((_, at) => all[at]?.code === 0);
+    const written = expected.filter((_, at) => all[at]?.code === 0);
     for (const { code, err } of all) {
       assert.ok(code === 0 || code === 4, err);
       if (code === 4) assert.match(err, /was changed meanwhile.*\$\.replicas: \d → \d/);
@@ -570,7 +570,7 @@ describe('waiting and watching', () => {
 describe('usage', () => {
   test('wrong usage: exit code 2 with a hint', async () => {
     const ctl = new Ctl();
-    for (const [args, wanted] of [
+    for (const [args, expected] of [
       [['gte', 'service'], /Did you mean get/],
       [['get', 'servicee'], /did you mean service/],
       [['get'], /missing required argument/],
@@ -584,7 +584,7 @@ describe('usage', () => {
     ] as const) {
       const { code, err } = await ctl.run([...args], { input: manifest });
       assert.equal(code, 2, `${args.join(' ')}: ${err}`);
-      assert.match(err, wanted);
+      assert.match(err, expected);
     }
   });
 

@@ -179,16 +179,16 @@ test('a certificate of another CA and a truncated one are reported', async () =>
 
 test('an empty trust bundle is reported; a node without its identity must join again', async () => {
   const bundle = readFileSync(paths.bundle);
-  const away = `${paths.identity}-away`;
+  const moved = `${paths.identity}-moved`;
   const found = async (of: string) =>
     (await ask('cert')).findings.filter(({ check }) => check === of).map(({ result, message }) => [result, message]);
   try {
     writeFileSync(paths.bundle, '');
     assert.equal((await found('certificate'))[0]?.[0], 'pass');
     assert.match(String(await found('trust_bundle')), /^fail,the trust bundle lacks the root/);
-    renameSync(paths.identity, away);
+    renameSync(paths.identity, moved);
     assert.match(String(await found('certificate')), /^fail,node\/node-1 has no complete certificate/);
-    renameSync(away, paths.identity);
+    renameSync(moved, paths.identity);
   } finally {
     writeFileSync(paths.bundle, bundle);
   }

@@ -152,9 +152,9 @@ test('settings come from flag, environment, file and default, in this order', as
 
 test('invalid settings are refused with their place', async () => {
   const env = { HOME: dir };
-  const fails = async (flags: object, wanted: RegExp): Promise<void> => {
+  const fails = async (flags: object, expected: RegExp): Promise<void> => {
     await assert.rejects(resolveSettings(flags, env), (error: PhotonError) => {
-      assert.match(error.explain(), wanted);
+      assert.match(error.explain(), expected);
       assert.equal(error.exitCode, 2);
       return true;
     });

@@ -36,8 +36,8 @@ export async function readSuggestions(
 
 /** The policies in the store after others are written. */
 export async function policiesWith(context: Context, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
-  const standing = await recordsOf(context, 'policy');
-  return [...new Map([...standing, ...written].map((policy) => [policy.policy_id, policy])).values()];
+  const existing = await recordsOf(context, 'policy');
+  return [...new Map([...existing, ...written].map((policy) => [policy.policy_id, policy])).values()];
 }
 
 /** Nodes that may have missed callers, as a sentence; undefined if there are none. */

@@ -152,9 +152,9 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
   };
   const first = await putRevision(context, 'app:1', 1, { spec });
   await putRevision(context, 'app:2', 2);
-  for (const wanted of ['1', first, first.slice(0, 6)]) {
+  for (const requested of ['1', first, first.slice(0, 6)]) {
     await putAs(context, serviceKey, web('app:2', { resources: { cpu_millicores: 100 } }));
-    assert.equal(await undoRollout(context, 'web', { toRevision: wanted }), 0);
+    assert.equal(await undoRollout(context, 'web', { toRevision: requested }), 0);
     assert.deepEqual(await recordOf(context), { ...web('app:1'), ...spec });
   }
   assert.doesNotMatch(context.printed.out, /failed/);
@@ -163,10 +163,10 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
   assert.match(context.printed.out, /returns to revision 5 .*; its last rollout failed, and is tried again/);
   // Digits mean the number of a revision, even if an id begins with them.
   await putRevision(context, 'app:3', 3, { revision: '4'.repeat(16) });
-  for (const wanted of ['7', '4', '4444444', first.slice(0, 5)]) {
-    await assert.rejects(undoRollout(context, 'web', { toRevision: wanted }), (thrown: PhotonError) => {
+  for (const requested of ['7', '4', '4444444', first.slice(0, 5)]) {
+    await assert.rejects(undoRollout(context, 'web', { toRevision: requested }), (thrown: PhotonError) => {
       assert.equal(thrown.exitCode, 2);
-      assert.match(thrown.explain(), new RegExp(`has no revision "${wanted}".*1 \\([0-9a-f]{16}\\)`, 's'));
+      assert.match(thrown.explain(), new RegExp(`has no revision "${requested}".*1 \\([0-9a-f]{16}\\)`, 's'));
       return true;
     });
   }

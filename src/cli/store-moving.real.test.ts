@@ -258,7 +258,7 @@ test('the import of a backup over a newer store does not set back the audit chai
   const server = await startChainfire();
   t.after(() => server.stop());
   const cluster = ['--cluster', 'demo'];
-  const backup = join(dir, 'former.jsonl');
+  const backup = join(dir, 'previous.jsonl');
   await done(server, ...cluster, 'init', '--environment', 'test', '--ca-dir', join(dir, 'ca'));
   const revoke = (digit: string): Promise<string> =>
     done(server, ...cluster, 'cert', 'revoke', '--fingerprint', digit.repeat(64), '--reason', 'stolen');

@@ -50,7 +50,7 @@ export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Serv
  */
 export function healthOfRevision(service: t.Health | undefined, revision: t.Health | undefined): t.Health | undefined {
   if (!service?.command && !revision?.command) return service;
-  const { restart_after_s: _former, ...kept } = revision ?? {};
+  const { restart_after_s: _previous, ...kept } = revision ?? {};
   return { ...kept, ...(service?.restart_after_s !== undefined && { restart_after_s: service.restart_after_s }) };
 }
 

@@ -793,7 +793,7 @@ export interface CertificateBinding {
    *
    * Items: One certificate.
    */
-  former?: {
+  previous?: {
     fingerprint_sha256: Sha256;
     /**
      * Expiry.
@@ -1138,7 +1138,7 @@ export interface IssuedCertificate {
    *
    * Items: One certificate.
    */
-  former?: {
+  previous?: {
     fingerprint_sha256: Sha256;
     /**
      * Expiry.

@@ -171,12 +171,12 @@ describe('peers with certificates of ours over a handshake', () => {
     return { key: leafKey.privateKeyPem, cert: leaf.certPem + authorities.issuing.certPem };
   };
   const trusted = trustAnchors(authorities.root.certPem);
-  const judged = ({ chain, tls }: Seen, name: string): PeerVerdict =>
+  const checked = ({ chain, tls }: Seen, name: string): PeerVerdict =>
     verdictOf(chain, { anchors: trusted, expect: { kind: 'service', name }, tls });
 
   async function verdicts(client: Shown): Promise<{ atServer: PeerVerdict; atClient: PeerVerdict }> {
     const { byServer, byClient } = await handshake(authorities.root.certPem, svidOf('iam'), client);
-    return { atServer: judged(byServer, 'billing'), atClient: judged(byClient, 'iam') };
+    return { atServer: checked(byServer, 'billing'), atClient: checked(byClient, 'iam') };
   }
 
   test('each side identifies the other', async () => {

@@ -64,9 +64,9 @@ describe('each problem is named with file, path, what was found and what is allo
     ['[cluster\n', /^a\.toml:1:\d+: /],
     ['', /\$\.cluster: missing/],
   ];
-  for (const [text, wanted] of table) {
-    test(String(wanted), () => {
-      assert.match(refusal(text), wanted);
+  for (const [text, expected] of table) {
+    test(String(expected), () => {
+      assert.match(refusal(text), expected);
     });
   }
 });

@@ -149,13 +149,13 @@ test('with any loss on the way, each outcome is correct', async () => {
       const { revision } = await store.transact([], seeds);
       const before = new Map((await store.list('k/')).kvs.map((kv) => [kv.key, kv]));
       if (fault !== 'none') store.faults[fault as 'lostAnswers'] = count;
-      const wanted = groups.map((writes, at) => ({
+      const expected = groups.map((writes, at) => ({
         writes: writes.map(({ key, stale, remove }): Write => {
           const expect = (key < 6 ? revision : 0) + (stale ? 1 : 0);
           return remove ? { key: `k/${key}`, expect } : { key: `k/${key}`, expect, value: `v${at}` };
         }),
       }));
-      const outcomes = await commit(store, wanted);
+      const outcomes = await commit(store, expected);
       store.faults.lostAnswers = store.faults.lostRequests = 0;
       const now = new Map((await store.list('k/')).kvs.map((kv) => [kv.key, kv]));
       // Successful groups are applied in order; everything else is unchanged.
@@ -163,7 +163,7 @@ test('with any loss on the way, each outcome is correct', async () => {
       for (const [at, outcome] of outcomes.entries()) {
         assert.notEqual(outcome.status, 'failed');
         if (outcome.status !== 'done') continue;
-        for (const { key, value } of wanted[at]?.writes ?? []) {
+        for (const { key, value } of expected[at]?.writes ?? []) {
           if (value === undefined) model.delete(key);
           else model.set(key, value);
         }

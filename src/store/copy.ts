@@ -146,11 +146,11 @@ export class Transfer {
 }
 
 /** Throws if the target does not contain what was written. */
-export function compareSums(wanted: Sum, found: Sum, where: string): void {
-  if (wanted.count === found.count && wanted.digest === found.digest) return;
+export function compareSums(expected: Sum, found: Sum, where: string): void {
+  if (expected.count === found.count && expected.digest === found.digest) return;
   throw new PhotonError('store_foreign', `the store contains ${found.count} keys with digest ${found.digest.slice(0, 12)}`, {
     where,
-    expected: `${wanted.count} keys with digest ${wanted.digest.slice(0, 12)}`,
+    expected: `${expected.count} keys with digest ${expected.digest.slice(0, 12)}`,
     next: 'Another program writes to this store, or it was not empty. Stop that program, and use an empty store',
   });
 }

@@ -294,9 +294,9 @@ describe('docker', () => {
         await engine.start(second);
         await engine.start(first);
         const inspected = await Promise.all([first, second].map((id) => docker.getContainer(id).inspect()));
-        const told = inspected.map(({ NetworkSettings }) => NetworkSettings.Networks[network.name]?.IPAddress);
-        assert.notEqual(told[0], before);
-        assert.deepEqual(await addresses(), told);
+        const reported = inspected.map(({ NetworkSettings }) => NetworkSettings.Networks[network.name]?.IPAddress);
+        assert.notEqual(reported[0], before);
+        assert.deepEqual(await addresses(), reported);
       });
     } finally {
       subscription.cancel();
@@ -488,10 +488,10 @@ describe('docker', () => {
       await clock.advance(10_000);
       await waitFor('the ping to fail', () => clock.pending > 0 && clock.untilNext() !== undefined && (clock.untilNext() ?? 0) < 1_000);
       handle.resume();
-      const told = everything;
+      const reported = everything;
       await waitFor('the event stream to be restored', async () => {
         await clock.advance(1_000);
-        return everything > told;
+        return everything > reported;
       });
     } finally {
       handle.resume();
@@ -513,9 +513,9 @@ describe('docker', () => {
       const before = (await engine.list())[0];
       await handle.kill();
       await assert.rejects(engine.list(), (error: PhotonError) => error.code === 'engine_unreachable');
-      const told = everything;
+      const reported = everything;
       await handle.restart();
-      await waitFor('the event stream to be restored', () => everything > told);
+      await waitFor('the event stream to be restored', () => everything > reported);
       const [unit] = await engine.list();
       assert.deepEqual([unit?.id, unit?.pid, unit?.startedAt], [before?.id, before?.pid, before?.startedAt]);
       assert.equal((await engine.info()).liveRestore, true);

@@ -253,8 +253,8 @@ class DockerEngine implements Engine {
         const { resolvConf, ...rest } = spec;
         if (resolvConf !== undefined && isSourceMissing(error, resolvConf)) return this.#create(rest, secretEnv);
         if (statusOf(error) !== 409) throw engineError(error, `create ${name}`);
-        const standing = await this.#standing(name);
-        if (standing) return standing;
+        const existing = await this.#existing(name);
+        if (existing) return existing;
         // The name is in use until the previous container is removed.
         if (this.#clock.monotonic() >= until) throw engineError(error, `create ${name}`);
         await this.#clock.sleep(lingerStepMs);
@@ -274,7 +274,7 @@ class DockerEngine implements Engine {
   }
 
   /** This node's existing container of that name; undefined while it is being removed. */
-  async #standing(name: string): Promise<string | undefined> {
+  async #existing(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
     if (!found || found.State.Status === 'removing' || found.State.Dead) return undefined;
     if (this.#isOurs(found)) return found.Id;

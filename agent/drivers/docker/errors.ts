@@ -124,10 +124,10 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
   const words = wordsOf(thrown);
   const failure = thrown as EngineFailure;
   if (failure.statusCode === undefined) {
-    const isAway = failure.code !== undefined && unreachable.has(failure.code);
-    return new PhotonError(isAway ? 'engine_unreachable' : 'engine_failed', `could not ${doing}: ${words}`, {
+    const isUnreachable = failure.code !== undefined && unreachable.has(failure.code);
+    return new PhotonError(isUnreachable ? 'engine_unreachable' : 'engine_failed', `could not ${doing}: ${words}`, {
       cause: thrown,
-      ...(isAway ? { next: nextStep('engine_unreachable') } : {}),
+      ...(isUnreachable ? { next: nextStep('engine_unreachable') } : {}),
     });
   }
   const refusal = refusalOf(thrown, doing);

@@ -213,8 +213,8 @@ export class DockerNetworks {
       return { ...network, ...bridgeOf({ Id: id }, await interfaceNames()) };
     } catch (error) {
       if (/overlap|conflicts with network|already in use/i.test(wordsOf(error))) return undefined;
-      const standing = statusOf(error) === 409 ? await this.#existing(name) : undefined;
-      if (standing) return standing;
+      const existing = statusOf(error) === 409 ? await this.#existing(name) : undefined;
+      if (existing) return existing;
       const failure = engineError(error, `create network ${name}`);
       throw ipv6 && failure.code === 'engine_failed' ? withoutIpv6(failure) : failure;
     }

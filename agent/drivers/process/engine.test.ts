@@ -198,7 +198,7 @@ describe('processes', () => {
   });
 
   it('if the agent dies during a replacement, finds the new process if it has started, otherwise the old one', async () => {
-    const former = await starter().start(shell('handed', 'sleep 600'));
+    const previous = await starter().start(shell('handed', 'sleep 600'));
     const found = async () => (await starter().list()).find(({ name }) => name === 'handed')?.pid;
     const abandoned = (handOver: (launch: Launch) => void): Promise<void> =>
       new Promise((begun) => {
@@ -206,21 +206,21 @@ describe('processes', () => {
         void starter().replace(shell('handed', 'sleep 601'), async (launch) => (handOver(launch), begun(), died));
       });
     await abandoned(() => undefined);
-    assert.equal(await found(), former.pid);
+    assert.equal(await found(), previous.pid);
     let next: ChildProcess | undefined;
     await abandoned(({ command, args, env }) => (next = spawn(command, args, { env, detached: true, stdio: 'ignore' })));
-    assert.equal(await waitFor('the next one', async () => ((await found()) === former.pid ? undefined : found())), next?.pid);
+    assert.equal(await waitFor('the next one', async () => ((await found()) === previous.pid ? undefined : found())), next?.pid);
     await starter().stop('handed', 'SIGKILL', 0);
-    assert.equal(isAlive(former.pid, former.startTime), false);
+    assert.equal(isAlive(previous.pid, previous.startTime), false);
     await starter().remove('handed');
   });
 
   it('reports a process that asks for its replacement', async () => {
     const watching = starter();
-    const told: string[] = [];
-    const subscription = watching.subscribe((name) => told.push(name));
+    const notified: string[] = [];
+    const subscription = watching.subscribe((name) => notified.push(name));
     await watching.start(shell('asking', 'printf leaving >/proc/$$/comm; sleep 600; :'));
-    await waitFor('the report', () => told.includes('asking'));
+    await waitFor('the report', () => notified.includes('asking'));
     assert.equal((await watching.list()).find(({ name }) => name === 'asking')?.isLeaving, true);
     subscription.cancel();
     await watching.stop('asking', 'SIGKILL', 0);

@@ -84,8 +84,8 @@ class ProcessEngine implements Engine {
     if (cluster !== clusterId || node !== nodeId) {
       throw new PhotonError('internal', `unit of ${cluster}/${node} given to the engine of ${clusterId}/${nodeId}`);
     }
-    const standing = (await this.#stored()).find((stored) => stored.labels.instance === instance);
-    if (standing) return idOf(standing);
+    const existing = (await this.#stored()).find((stored) => stored.labels.instance === instance);
+    if (existing) return idOf(existing);
     await this.#files.write(this.#file(instance), JSON.stringify(spec), 0o600);
     return `${createdPrefix}${instance}`;
   }

@@ -66,23 +66,23 @@ test('followers get every line of a file that is shortened and removed; a reader
     late.push(...textOf([item]));
     return released;
   });
-  const wanted = ['first'];
+  const expected = ['first'];
   for (let part = 0; part < 4; part++) {
     const lines = Array.from({ length: 10_000 }, (_, at) => `part ${part} line ${at} ${'x'.repeat(900)}`);
     for (let at = 0; at < lines.length; at += 1000) write('long', `${lines.slice(at, at + 1000).join('\n')}\n`);
-    wanted.push(...lines);
-    await waitFor('the lines', () => found.length >= wanted.length && late.length > 0);
+    expected.push(...lines);
+    await waitFor('the lines', () => found.length >= expected.length && late.length > 0);
     await files.look('long');
   }
   assert.ok(existsSync(join(dir, 'long.log.1')) && statSync(join(dir, 'long.log')).size < 2 ** 24);
   write('long', 'the end');
   rmSync(join(dir, 'long.log'));
   await following;
-  assert.deepEqual(found, [...wanted, 'the end']);
+  assert.deepEqual(found, [...expected, 'the end']);
   release();
   await stopped;
   const gap = late.indexOf('dropped');
   assert.ok(gap > 0, 'it learns that lines are missing');
-  assert.deepEqual(late.slice(0, gap), wanted.slice(0, gap));
-  assert.deepEqual(late.slice(gap + 1), [...wanted, 'the end'].slice(gap + 1 - late.length));
+  assert.deepEqual(late.slice(0, gap), expected.slice(0, gap));
+  assert.deepEqual(late.slice(gap + 1), [...expected, 'the end'].slice(gap + 1 - late.length));
 });

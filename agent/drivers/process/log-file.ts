@@ -27,7 +27,7 @@ type Mark = readonly [end: number, ms: number];
 /** Readers keep it while files are shortened. */
 interface Extent {
   /** Positions of the first byte of the previous and of the current file. */
-  former: number;
+  previousSize: number;
   from: number;
   timesBytes: number;
   /** Size and time of the current file at the last look. */
@@ -149,8 +149,8 @@ export class LogFiles {
     const { extent } = source;
     const [known, position] = (after ?? '').split('-');
     if (known === ino && Number(position) > 0) return { at: Number(position) - 1, skips: true };
-    const before = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.former);
-    const first = before ? { at: before[0] - 1, skips: true } : { at: extent.former, skips: extent.former > 0 };
+    const before = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.previousSize);
+    const first = before ? { at: before[0] - 1, skips: true } : { at: extent.previousSize, skips: extent.previousSize > 0 };
     if (tail === undefined) return first;
     let left = tail + 1;
     for (let at = now; at > first.at; ) {
@@ -170,7 +170,7 @@ export class LogFiles {
   /** The next bytes from a position on, or from the first later one that still exists. */
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
     return this.#turns.take(name, async () => {
-      const { former, from } = extent;
+      const { previousSize, from } = extent;
       const read = async (one: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
         const { buffer, bytesRead } = await one.read({ buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)), position: at - start });
         return { bytes: buffer.subarray(0, bytesRead), at };
@@ -179,8 +179,8 @@ export class LogFiles {
       const previous = await open(this.#path(name, 'log.1'), 'r').catch(() => undefined);
       if (!previous) return read(file, from, from);
       try {
-        const at = Math.max(former, position);
-        return await read(previous, former, at, from - at);
+        const at = Math.max(previousSize, position);
+        return await read(previous, previousSize, at, from - at);
       } finally {
         await previous.close();
       }
@@ -199,13 +199,13 @@ export class LogFiles {
     try {
       await copyFile(path, previous);
       size = await moveRest(path, previous);
-      extent.former = extent.from;
+      extent.previousSize = extent.from;
     } catch {
       // Without space for a copy, delete the old one: free space matters more.
       await rm(previous, { force: true });
       ({ size } = statSync(path));
       truncateSync(path);
-      extent.former = extent.from + size;
+      extent.previousSize = extent.from + size;
     }
     extent.from += size;
     await this.#writeTimes(name, extent, await this.#marks(name));
@@ -215,12 +215,12 @@ export class LogFiles {
     const known = this.#extents.get(name);
     if (known) return known;
     const text = await this.#readTimes(name);
-    const [former, from] = (text.split('\n', 1)[0] ?? '').split(' ').map(Number);
-    const isKnown = text !== '' && Number.isSafeInteger(former) && Number.isSafeInteger(from);
+    const [previousSize, from] = (text.split('\n', 1)[0] ?? '').split(' ').map(Number);
+    const isKnown = text !== '' && Number.isSafeInteger(previousSize) && Number.isSafeInteger(from);
     // An earlier version of the agent kept no times.
     const first = isKnown ? 0 : (statSync(this.#path(name, 'log.1'), { throwIfNoEntry: false })?.size ?? 0);
     const extent = {
-      former: isKnown ? (former ?? 0) : 0,
+      previousSize: isKnown ? (previousSize ?? 0) : 0,
       from: isKnown ? (from ?? 0) : first,
       timesBytes: isKnown ? text.length : 0,
       seen: '',
@@ -242,8 +242,8 @@ export class LogFiles {
   }
 
   async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
-    const { former, from } = extent;
-    const text = [[former, from], ...marks.filter(([end]) => end > former)].map((one) => `${one.join(' ')}\n`).join('');
+    const { previousSize, from } = extent;
+    const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)].map((one) => `${one.join(' ')}\n`).join('');
     const path = this.#path(name, 'times');
     await writeFile(`${path}.tmp`, text, { mode: 0o600 });
     await rename(`${path}.tmp`, path);

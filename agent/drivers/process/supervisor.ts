@@ -82,7 +82,7 @@ interface StateFile {
   /** The previous file was damaged, so `spec` is unknown. */
   isRebuilt?: boolean;
   /** The process that this one replaces or has replaced. It may still be finishing its work. */
-  former?: StateFile;
+  previous?: StateFile;
 }
 
 function parseState(text: string): StateFile | undefined {
@@ -217,12 +217,12 @@ class Starter implements LocalStarter {
       });
     }
     return this.#turn(spec.name, async () => {
-      const former = await this.#read(spec.name);
-      if (former) {
-        const observed = this.#observed(former);
-        if (observed?.state === 'running') return former.isRebuilt ? this.#adopt(former, spec) : observed;
+      const previous = await this.#read(spec.name);
+      if (previous) {
+        const observed = this.#observed(previous);
+        if (observed?.state === 'running') return previous.isRebuilt ? this.#adopt(previous, spec) : observed;
         // Processes left by the crash could still use the port.
-        await this.#endFamily(former);
+        await this.#endFamily(previous);
       }
       return this.#launch(spec, secretEnv);
     });
@@ -230,32 +230,32 @@ class Starter implements LocalStarter {
 
   async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
     return this.#turn(spec.name, async () => {
-      const former = await this.#read(spec.name);
-      if (!former || !this.#running(former))
+      const previous = await this.#read(spec.name);
+      if (!previous || !this.#running(previous))
         throw new PhotonError('process_failed', `could not replace process ${spec.name}: it is not running`);
       const { intent, command, env } = await this.#prepared(spec, {});
       const { uid: _uid, gid: _gid, ...inheriting } = spec;
       // Only root can change users: the successor of another user's process inherits that user.
-      const isRoot = statSync(`/proc/${former.pid}`).uid === 0;
+      const isRoot = statSync(`/proc/${previous.pid}`).uid === 0;
       const [file, ...args] = wrapped(isRoot ? spec : inheriting, command);
-      await this.#write({ ...intent, former: this.#withoutEnded(former) });
+      await this.#write({ ...intent, previous: this.#withoutEnded(previous) });
       try {
         await handOver({ command: file, args, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }) });
       } catch (thrown) {
         await this.#endFamily(intent);
-        await this.#write(former);
+        await this.#write(previous);
         throw asPhotonError(thrown);
       }
-      return this.#observedNow((await this.#read(spec.name)) ?? former);
+      return this.#observedNow((await this.#read(spec.name)) ?? previous);
     });
   }
 
-  #withoutEnded({ former, ...state }: StateFile): StateFile {
-    return former && processesWith(tokenVariable, former.token).length > 0 ? { ...state, former } : state;
+  #withoutEnded({ previous, ...state }: StateFile): StateFile {
+    return previous && processesWith(tokenVariable, previous.token).length > 0 ? { ...state, previous } : state;
   }
 
-  async #adopt({ isRebuilt: _, ...former }: StateFile, spec: ProcessSpec): Promise<ObservedProcess> {
-    const state = { ...former, spec };
+  async #adopt({ isRebuilt: _, ...previous }: StateFile, spec: ProcessSpec): Promise<ObservedProcess> {
+    const state = { ...previous, spec };
     await this.#write(state);
     return this.#observedNow(state);
   }
@@ -396,7 +396,7 @@ class Starter implements LocalStarter {
   async #peek(name: string): Promise<StateFile | undefined> {
     if (!this.#turns.has(name)) return this.#turn(name, () => this.#read(name));
     const state = await this.#stored(name);
-    return state?.pid === undefined ? state?.former : state;
+    return state?.pid === undefined ? state?.previous : state;
   }
 
   /**
@@ -409,9 +409,9 @@ class Starter implements LocalStarter {
     const leader =
       state.boot === bootId() ? processesWith(tokenVariable, state.token).find((found) => found.session === found.pid) : undefined;
     if (!leader) {
-      if (state.former) await this.#write(state.former);
+      if (state.previous) await this.#write(state.previous);
       else await this.#files.remove(this.#file(name, 'json'));
-      return state.former;
+      return state.previous;
     }
     const { pid, startTime } = leader;
     const found = { ...state, pid, startTime, startedAt: startedAtMs(startTime) };
@@ -581,7 +581,7 @@ class Starter implements LocalStarter {
         ...this.#cgroups.members(this.#group(state.name)),
       ];
       for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
-      if (left.length === 0 && !this.#running(state)) return state.former && this.#endFamily(state.former);
+      if (left.length === 0 && !this.#running(state)) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)
         throw new PhotonError('process_failed', `process ${state.name} still runs ${killTimeoutMs / 1000} s after SIGKILL`);
       await this.#clock.sleep(pollMs);

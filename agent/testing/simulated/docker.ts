@@ -201,10 +201,10 @@ export class SimulatedDocker {
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
       throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
     }
-    const standing = this.#byInstance(spec.labels.instance);
-    if (standing) {
-      const { cluster, node } = standing.unit.labels;
-      if (cluster === spec.labels.cluster && node === spec.labels.node) return standing.unit.id;
+    const existing = this.#byInstance(spec.labels.instance);
+    if (existing) {
+      const { cluster, node } = existing.unit.labels;
+      if (cluster === spec.labels.cluster && node === spec.labels.node) return existing.unit.id;
       if (cluster === spec.labels.cluster)
         throw new PhotonError(
           'engine_failed',
@@ -349,8 +349,8 @@ export class SimulatedDocker {
 
   #ensureNetwork(service: string, identity: Identity, hasIpv6 = false): UnitNetwork {
     const name = networkName(identity.clusterId, identity.nodeId, hasIpv6 ? `${service}_ipv6` : service);
-    const standing = this.#networks.get(name);
-    if (standing) return described(standing);
+    const existing = this.#networks.get(name);
+    if (existing) return described(existing);
     const used = [...this.#networks.values()]
       .map((network) => parseSubnet(network.subnet))
       .filter((subnet): subnet is Subnet => subnet !== undefined);

@@ -101,8 +101,8 @@ export class SimulatedProcesses {
   }
 
   #start(spec: ProcessSpec, life: Life): ObservedProcess {
-    const standing = this.#processes.get(spec.name);
-    if (standing?.observed.state === 'running') return this.#seenBy(standing, life);
+    const existing = this.#processes.get(spec.name);
+    if (existing?.observed.state === 'running') return this.#seenBy(existing, life);
     if (this.missingCommands.has(spec.command))
       throw new PhotonError('process_failed', `no executable program ${spec.command} on this node`);
     const now = this.#host.clock.now();
@@ -121,7 +121,7 @@ export class SimulatedProcesses {
       parent: life,
       ignoresSignals: behaviour.ignoresSignals ?? false,
       healthyAt: now + (behaviour.healthyAfterMs ?? 0),
-      output: `${standing?.output ?? ''}${instance} starts\n`,
+      output: `${existing?.output ?? ''}${instance} starts\n`,
     };
     this.#processes.set(spec.name, process);
     this.#host.starts.push({ instance, atMs: this.#host.clock.monotonic() });

@@ -16,7 +16,7 @@ export class SimulatedAuthority {
   generations: Authorities[];
   signing: Authorities;
   /** Refused handshakes that agents have reported. */
-  readonly told: Refusal[] = [];
+  readonly reported: Refusal[] = [];
   /** Images that the cluster needs. */
   readonly neededImages = new Set<string>();
   /** Whether a service is assigned to a node: otherwise it gets no certificate there. */
@@ -56,7 +56,7 @@ export class SimulatedAuthority {
           return { certPem, chainPem: issuing.certPem, bundlePem: bundle() };
         }),
       reportRefusals: (refusals) =>
-        host.gate.pass(life, 'signer.reportRefusals', 'api_unreachable', () => void this.told.push(...refusals)),
+        host.gate.pass(life, 'signer.reportRefusals', 'api_unreachable', () => void this.reported.push(...refusals)),
       neededImages: (images) =>
         host.gate.pass(life, 'signer.neededImages', 'api_unreachable', () => images.filter((image) => this.neededImages.has(image))),
     };

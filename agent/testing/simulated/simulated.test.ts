@@ -168,7 +168,7 @@ describe('simulated machine', () => {
   it('simulates missing images, a full disk, crashed apps and reboots', async () => {
     const { clock, host, ports } = machine();
     const { docker, prober } = ports();
-    const code = (wanted: string) => (error: unknown) => (error as PhotonError).code === wanted;
+    const code = (expected: string) => (error: unknown) => (error as PhotonError).code === expected;
     host.docker.missingImages.add('none:1');
     await assert.rejects(docker.ensureImage('none:1', image), code('image_missing'));
     await assert.rejects(docker.create({ ...specOf('node-1', 'a'), image: 'none:1' }), code('image_missing'));

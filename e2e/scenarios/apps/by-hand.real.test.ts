@@ -317,14 +317,14 @@ test('instances whose records are deleted serve until their replacements are rea
   await eventually(cluster, 'the old container to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
   assert.deepEqual(failures(await calls.stop(), 200), []);
 
-  const former = (await instances(cluster, 'torn')).map((i) => i.instance_id);
+  const previous = (await instances(cluster, 'torn')).map((i) => i.instance_id);
   const { writes, stop } = await watchWrites(cluster);
   t.after(stop);
   const prefix = `photoncloud/clusters/${cluster.clusterId}/instances/torn/`;
   assert.equal((await cluster.etcdctl(['del', '--prefix', prefix])).stdout.trim(), '2');
   await eventually(cluster, 'all to be replaced', async () => {
     const now = await instances(cluster, 'torn');
-    return now.length === 2 && now.every((i) => !former.includes(i.instance_id) && i.state === 'ready');
+    return now.length === 2 && now.every((i) => !previous.includes(i.instance_id) && i.state === 'ready');
   });
   await eventually(cluster, 'the old containers to be gone', async () => (await containers(engine, cluster, 'torn')).length === 2);
   await served('torn.example');
@@ -332,7 +332,7 @@ test('instances whose records are deleted serve until their replacements are rea
     const found = writes.flatMap(({ path, value }) => {
       if (!path.startsWith('instances/torn/') || value === '') return [];
       const { instance_id: id, state, desired = 'running' } = JSON.parse(value) as Instance;
-      if (former.includes(id)) return desired === 'running' ? [] : [`ends ${id}`];
+      if (previous.includes(id)) return desired === 'running' ? [] : [`ends ${id}`];
       return state === 'ready' ? [`ready ${id}`] : [];
     });
     const distinct = [...new Set(found)].map((step) => step.split(' ')[0]);

@@ -70,11 +70,11 @@ test('with port 443 in caddy.listen, each host gets a certificate, and HTTP redi
 test('if a host name does not resolve to an ingress node, the node serves HTTP and reports pending HTTPS', async () => {
   const agent = cluster.agents[1] ?? assert.fail();
   await listenOn443(agent);
-  const told = await eventually(cluster, 'the condition', async () => {
+  const reported = await eventually(cluster, 'the condition', async () => {
     const { conditions = [] } = (await readRecord<{ conditions?: Condition[] }>(cluster, 'nodes/node-2')) ?? {};
     return conditions.find(({ type }) => type === 'https_pending');
   });
-  assert.deepEqual(told.details, { hosts: ['shop.example'] });
+  assert.deepEqual(reported.details, { hosts: ['shop.example'] });
   assert.equal((await call({ host: agent.ip, port: 80 }, 'shop.example')).status, 200);
 });
 

@@ -126,8 +126,8 @@ test('agents remove an image that the cluster no longer needs, and keep an older
   // The oldest image goes first, so the other one was not to be removed.
   await eventually(cluster, 'the removal of the image', async () => !(await exists(gone)));
   assert.equal(await exists(kept), true);
-  const told = new RegExp(`image_removed +${worded(/removed the image \S+team\/gone\S+ of \d+ MB/).source}`);
-  await eventually(cluster, 'the event', async () => told.test((await cluster.ctl(['events'])).stdout));
+  const pattern = new RegExp(`image_removed +${worded(/removed the image \S+team\/gone\S+ of \d+ MB/).source}`);
+  await eventually(cluster, 'the event', async () => pattern.test((await cluster.ctl(['events'])).stdout));
   assert.equal((await cluster.ctl(['rollout', 'undo', 'updated', '--wait=300s'])).code, 0);
 });
 

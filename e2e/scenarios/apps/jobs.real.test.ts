@@ -126,7 +126,7 @@ for (const driver of drivers) {
   });
 
   test(`${driver}: if a task ends while its agent is stopped, the next agent reports it and does not restart it`, async () => {
-    const name = `${driver}-away`;
+    const name = `${driver}-outage`;
     const mark = `task of ${cluster.clusterId}`;
     await apply(cluster, jobOf(name, driver, `echo began; ${atGate(name)}; echo ended; exit 5 # ${mark}`));
     const id = await detach(name);
@@ -156,11 +156,11 @@ test('job run returns 124 after the deadline and 130 after a stop, and earlier o
 });
 
 /** Waits for the next run of a job, and returns its id. */
-async function eventuallyRun(job: string, former: string): Promise<string> {
+async function eventuallyRun(job: string, previous: string): Promise<string> {
   let found: string | undefined;
   await eventually(cluster, `a run of ${job}`, async () => {
     const { records } = await readStore(cluster, `jobs/${job}/`);
-    found = [...records.keys()].map((key) => key.split('/').at(-1) ?? '').find((id) => id !== former);
+    found = [...records.keys()].map((key) => key.split('/').at(-1) ?? '').find((id) => id !== previous);
     return found !== undefined;
   });
   return found ?? '';

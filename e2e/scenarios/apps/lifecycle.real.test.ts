@@ -144,13 +144,13 @@ test('the agent calls pre_stop once, waits for the answer, then sends SIGTERM', 
 
 test('a service starts only when its dependency is ready, and its status shows the wait', async () => {
   await apply(cluster, serviceOf('front', { after: ['gate'], mesh_mode: 'none' }));
-  const told = await eventually(cluster, 'the status to show the wait', async () =>
+  const reported = await eventually(cluster, 'the status to show the wait', async () =>
     (await statusOf(cluster, 'front'))?.blocked.find(({ reason }) => reason === 'waiting_for_dependency'),
   );
   const why = await cluster.ctl(['why', 'service/front']);
   assert.equal(why.code, 0, why.stderr);
   assert.match(why.stdout, /when gate is ready/);
-  assert.deepEqual(told.details?.['services'], ['gate']);
+  assert.deepEqual(reported.details?.['services'], ['gate']);
   writeFileSync(sickFile(), '');
   await apply(cluster, diaryService('gate'));
   await eventually(cluster, 'the gate to fail its probe', async () => (await instances(cluster, 'gate'))[0]?.state === 'unhealthy');

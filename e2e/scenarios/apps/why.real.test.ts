@@ -24,9 +24,9 @@ import { worded } from '#e2e/scenarios/wording.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 
 interface Answer {
-  wanted: string[];
-  is: string[];
-  blocked: { what: string; reason: string; why: string; since?: string; retry_at?: string; do: string }[];
+  desired: string[];
+  actual: string[];
+  blocked: { what: string; reason: string; why: string; since?: string; retry_at?: string; advice: string }[];
   next: { what: string; when: string }[];
   history: { kind: string; id: string; reason: string }[];
 }
@@ -153,7 +153,7 @@ test('ctl why reports a service in its desired state, and ctl events lists its h
 test('if no node fits, ctl why shows what the nodes lack', async () => {
   const { found } = await obstacle('huge', 'no_node');
   assert.match(found.why, worded(/none of 3 nodes fits: 3 do not have enough free CPU or memory/));
-  assert.match(found.why, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 wanted/));
+  assert.match(found.why, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 desired/));
   await readable('huge', /no_node, for \d+s/, /do: add a larger node/);
   assert.equal((await ctl('delete', 'service', 'huge')).code, 0);
 });
@@ -168,7 +168,7 @@ test('if an image is missing, ctl why names it and suggests pushing it', async (
   await readable('ghost', /image_missing/, /localhost\/no-such-image/, /do: (push the image|check that the node reaches the registry)/);
   const { answer } = await obstacle(`instance/${instance?.instance_id}`, 'image_missing');
   await eventually(cluster, 'its event', async () => (await why('ghost')).history.some(({ reason }) => reason === 'image_missing'));
-  assert.match(answer.wanted.join(), /running on node-/);
+  assert.match(answer.desired.join(), /running on node-/);
   assert.equal((await ctl('delete', 'service', 'ghost')).code, 0);
 });
 
@@ -189,7 +189,7 @@ test('ctl why explains an app that listens only on loopback, and an image that n
   const { found } = await obstacle('inward', 'probe_failed');
   assert.match(found.why, worded(/listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/));
   await obstacle('giver', 'exited', (one) =>
-    /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(one.do),
+    /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(one.advice),
   );
   for (const name of ['inward', 'giver']) assert.equal((await ctl('delete', 'service', name)).code, 0);
 });
@@ -205,8 +205,8 @@ test('if a rollout is paused, ctl why shows the command that resumes it', async 
   await readyInstances(cluster, 'still', 1);
   await apply(cluster, app('still', { update: { paused: true } }, { env: { COLOUR: 'blue' } }));
   const { answer, found } = await obstacle('still', 'rollout_paused');
-  assert.equal(found.do, 'photoncloud-ctl rollout resume still');
-  assert.match(answer.is.join(), /rollout from \w+ to \w+ is paused/);
+  assert.equal(found.advice, 'photoncloud-ctl rollout resume still');
+  assert.match(answer.actual.join(), /rollout from \w+ to \w+ is paused/);
   assert.equal((await ctl('rollout', 'resume', 'still', '--wait=300s')).code, 0, 'the advice helps');
   assert.deepEqual((await why('still')).blocked, []);
 });
@@ -217,7 +217,7 @@ test('if a service record is invalid, ctl why names the field and the command th
   await putByHand(cluster, 'services/still', { ...before, replicas: 'three' });
   const { found } = await obstacle('still', 'invalid_record');
   assert.match(found.why, /\$\.replicas/);
-  assert.match(found.do, /photoncloud-ctl edit service still/);
+  assert.match(found.advice, /photoncloud-ctl edit service still/);
   await readable('still', /its instances do not change/);
   await putByHand(cluster, 'services/still', before);
   await eventually(cluster, 'the record to be valid again', async () => (await why('still')).blocked.length === 0);
@@ -238,10 +238,10 @@ test('ctl why shows the progress and the end of a node drain', async () => {
     );
     return undefined;
   });
-  assert.match(done.is.join(), new RegExp(`drained: ${worded(/nothing is left on it/).source}`));
+  assert.match(done.actual.join(), new RegExp(`drained: ${worded(/nothing is left on it/).source}`));
   await readable('node node-1', /desired +drained/, /drained/);
   await setNode('node-1', { intent: 'cordoned' });
-  assert.match((await obstacle('node/node-1', 'cordoned')).found.do, /uncordon node-1/);
+  assert.match((await obstacle('node/node-1', 'cordoned')).found.advice, /uncordon node-1/);
   await setNode('node-1', { intent: 'active' });
 });
 

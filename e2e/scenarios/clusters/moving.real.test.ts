@@ -68,8 +68,8 @@ test('when the store is copied to etcd, controllers and agents continue there an
   await waitFor('the task to run', async () => (await instances(cluster, 'long')).some(({ state }) => state === 'ready'));
 
   await stopController();
-  const told = await ctl(embedded.endpoints, 'store', 'copy', '--to', etcd.endpoints.join());
-  assert.match(told, new RegExp(`cluster ${cluster.clusterId}: its epoch is raised`));
+  const printed = await ctl(embedded.endpoints, 'store', 'copy', '--to', etcd.endpoints.join());
+  assert.match(printed, new RegExp(`cluster ${cluster.clusterId}: its epoch is raised`));
   await embedded.kill();
   cluster.controllers[0]?.start(['--endpoints', etcd.endpoints.join()]);
 

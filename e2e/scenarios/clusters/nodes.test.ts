@@ -64,11 +64,11 @@ test('an agent with a copied data directory exits and names both agents; the run
   const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
   assert.match(copy.log(), new RegExp(`this node id is in use by agent .*boot ${boot}\\); this is agent .*boot ${boot}\\)`));
   assert.ok(agent.program.running(), agent.program.log());
-  const told = await eventually(cluster, 'the event', () =>
+  const reported = await eventually(cluster, 'the event', () =>
     readRecord<{ details: { problem: string } }>(cluster, `reports/${agent.nodeId}/events/node/${agent.nodeId}/copy_refused`),
   );
   assert.match(
-    told.details.problem,
+    reported.details.problem,
     new RegExp(`^refused a copy of this node's agent: agent .*boot ${boot}\\); the original is agent .*boot ${boot}\\)$`),
   );
   const [same] = await readyInstances(cluster, 'late', 1);

@@ -84,7 +84,7 @@ let current: number | undefined;
 
 test('no call fails when an agent replaces its sidecar with a new program', async () => {
   const agent = first(cluster.agents);
-  const former = sidecar();
+  const previous = sidecar();
   const [, program] = commandOf('mesh-agent');
   const next = join(cluster.dir, 'photoncloud-mesh-agent');
   const config = join(cluster.dir, `${agent.nodeId}.toml`);
@@ -93,7 +93,7 @@ test('no call fails when an agent replaces its sidecar with a new program', asyn
   await failsNothing(async () => {
     assert.equal(await agent.program.stop('SIGTERM'), 0);
     agent.start();
-    await eventually(cluster, 'another sidecar', () => ![undefined, former].includes(sidecar()));
+    await eventually(cluster, 'another sidecar', () => ![undefined, previous].includes(sidecar()));
   });
   current = sidecar();
 });

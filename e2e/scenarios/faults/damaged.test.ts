@@ -55,8 +55,8 @@ for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
     await readyInstances(cluster, `after-${at}`, 1);
     await readyInstances(cluster, `before-${at}`, 1);
     assert.deepEqual(await pidsOfApp(`before-${at}`), pids, 'it still runs');
-    const told = await eventually(cluster, 'the event', () => readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'));
-    assert.match(String(told['message']), worded(/kept as/));
+    const reported = await eventually(cluster, 'the event', () => readRecord(cluster, 'reports/node-1/events/node/node-1/file_broken'));
+    assert.match(String(reported['message']), worded(/kept as/));
     assert.ok(agent.program.running());
   });
 }

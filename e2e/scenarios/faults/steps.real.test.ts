@@ -251,6 +251,6 @@ test('an agent killed while its mesh isolation changes keeps exactly one sidecar
 });
 
 test('these tests kill the agent after every kind of action that they can cause', () => {
-  const wanted = [...kindsOf('up'), ...kindsOf('down'), ...kindsOf('test')];
-  assert.deepEqual([...killed].sort(), wanted.sort());
+  const expected = [...kindsOf('up'), ...kindsOf('down'), ...kindsOf('test')];
+  assert.deepEqual([...killed].sort(), expected.sort());
 });

@@ -126,9 +126,9 @@ function viaPlain(): Promise<boolean> {
 }
 
 /** Replaces all policies. */
-async function policies(...wanted: Manifest[]): Promise<void> {
+async function policies(...desired: Manifest[]): Promise<void> {
   const { records } = await readStore(cluster, 'mtls/policies/');
-  const paths = new Map(wanted.map(({ kind: _, ...policy }) => [`mtls/policies/${String(policy['policy_id'])}`, policy]));
+  const paths = new Map(desired.map(({ kind: _, ...policy }) => [`mtls/policies/${String(policy['policy_id'])}`, policy]));
   for (const path of records.keys()) if (!paths.has(path)) await deleteByHand(cluster, path);
   for (const [path, policy] of paths) await putByHand(cluster, path, policy);
 }

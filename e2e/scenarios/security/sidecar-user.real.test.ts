@@ -63,20 +63,20 @@ const sidecarPid = (): number =>
   (JSON.parse(readFileSync(join(agent.dataDir, 'processes/mesh-agent.json'), 'utf8')) as { pid?: number }).pid ?? 0;
 
 /** Waits for another sidecar with this user. */
-async function replaced(former: number, uid: number): Promise<void> {
+async function replaced(previous: number, uid: number): Promise<void> {
   await eventually(cluster, `a sidecar of user ${uid}`, () => {
     const pid = sidecarPid();
-    return pid > 0 && pid !== former && statSync(`/proc/${pid}`).uid === uid;
+    return pid > 0 && pid !== previous && statSync(`/proc/${pid}`).uid === uid;
   });
 }
 
 /** Restarts the agent with other settings of the mesh, and waits for its next sidecar. */
 async function configure(change: (text: string) => string, uid: number): Promise<void> {
-  const [config, former] = [join(cluster.dir, `${agent.nodeId}.toml`), sidecarPid()];
+  const [config, previous] = [join(cluster.dir, `${agent.nodeId}.toml`), sidecarPid()];
   writeFileSync(config, change(readFileSync(config, 'utf8')));
   await agent.program.stop();
   agent.start();
-  await replaced(former, uid);
+  await replaced(previous, uid);
 }
 
 /** Runs code in the sidecar, as an attacker who has taken it over. */
@@ -101,9 +101,9 @@ test('a sidecar gets its own user, and passes its ports on to the next one, with
   const calls = steadyCalls(address, 'front');
   await configure((text) => text.replace('user = "root"\n', ''), sidecarUid);
   await calls.more(10);
-  const former = sidecarPid();
-  process.kill(former, 'SIGTERM');
-  await replaced(former, sidecarUid);
+  const previous = sidecarPid();
+  process.kill(previous, 'SIGTERM');
+  await replaced(previous, sidecarUid);
   await calls.more(10);
   assert.deepEqual(failures(await calls.stop(), 200), []);
 });

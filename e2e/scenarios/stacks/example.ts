@@ -11,8 +11,8 @@ const examples = join(import.meta.dirname, '../../../examples/compose');
 
 /** Most files that a program of the tests, and so a container, may open. */
 const mostFiles = Number(/Max open files +\d+ +(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? 0);
-const filesOf = (service: string, wanted: number): string => {
-  const count = Math.min(wanted, mostFiles);
+const filesOf = (service: string, desired: number): string => {
+  const count = Math.min(desired, mostFiles);
   return `${service}: { environment: { NOFILE: ${count} }, ulimits: { nofile: { soft: ${count}, hard: ${count} } } }`;
 };
 const socketOf = (service: string): string => `${service}: { volumes: ["$ENGINE_SOCKET:/var/run/docker.sock"] }`;

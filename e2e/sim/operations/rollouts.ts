@@ -2,7 +2,7 @@
 import type { Draw, Operation, Scene } from './scene.ts';
 import type { Service, ServiceRevision } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { formerRevision } from '#plan/cluster/services/rollback-target.ts';
+import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { clusterId } from '#e2e/sim/world.ts';
 
 const isPaused = ({ update }: Service): boolean => update?.paused ?? false;
@@ -47,7 +47,7 @@ export const rolloutOperations: readonly Operation[] = [
       if (!service) return undefined;
       const known = [...history.records('revision')].map(({ record }) => record).filter((one) => one.service === service.name);
       const status = history.record('service-status', keyOf(clusterId, 'service-status', service.name));
-      const target = formerRevision(service, known.sort(byNumber), status);
+      const target = previousRevision(service, known.sort(byNumber), status);
       if (!target) return undefined;
       const { restart: _restart, ...rest } = service;
       await operator.put({ ...rest, ...target.spec });

@@ -55,13 +55,13 @@ export function faults(calls: readonly Call[], { outcomes, problems }: Seen, exa
 
 /** Differences between two routes. `peer`: the caller's identity, if the server gets it. */
 export function changes(calls: readonly Call[], before: Seen, after: Seen, peer?: string): string[] {
-  const told: Field[] = peer === undefined ? [] : [['received x-photoncloud-peer', peer]];
+  const reported: Field[] = peer === undefined ? [] : [['received x-photoncloud-peer', peer]];
   const found = calls.flatMap(({ name, askEnd = false }) => {
     const [expected] = before.outcomes.get(name) ?? [];
     if (!expected) return [`${name}: no outcome to compare with`];
     return differences(
       name,
-      comparable(expected, told, askEnd),
+      comparable(expected, reported, askEnd),
       after.outcomes.get(name)?.map((outcome) => comparable(outcome, [])),
     );
   });
@@ -93,8 +93,8 @@ function differences(name: string, expected: Partial<Outcome>, seen: readonly Pa
     if (outcome.code !== expected.code) return [`${name}: status ${outcome.code} ${outcome.details ?? ''}, not ${expected.code}`];
     const keys = (Object.keys(expected) as (keyof Outcome)[]).filter((key) => !isDeepStrictEqual(outcome[key], expected[key]));
     return keys.map((key) => {
-      const [is, wanted] = [outcome[key], expected[key]];
-      return `${name}: ${key} is ${shown(besides(is, wanted))}, not ${shown(besides(wanted, is))}`;
+      const [is, desired] = [outcome[key], expected[key]];
+      return `${name}: ${key} is ${shown(besides(is, desired))}, not ${shown(besides(desired, is))}`;
     });
   });
   return found.slice(0, mostShown);

@@ -19,6 +19,6 @@ export async function findAgent(store: Store, clusterId: string, nodeId: string,
     });
   const { api_port: port, ip: host } = node.entry.record;
   const { record } = binding.entry;
-  const valid = [record, ...(record.former ?? [])].filter(({ expires_at }) => (parseTimestamp(expires_at) ?? 0) > nowMs);
+  const valid = [record, ...(record.previous ?? [])].filter(({ expires_at }) => (parseTimestamp(expires_at) ?? 0) > nowMs);
   return { name: `the agent of ${nodeId}`, host, port, certificates: valid.map(({ fingerprint_sha256 }) => fingerprint_sha256) };
 }

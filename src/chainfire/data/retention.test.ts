@@ -4,7 +4,7 @@ import { RetentionPolicy } from './retention.ts';
 
 test('revisions that were replaced before the retention time may be compacted', () => {
   const keeping = new RetentionPolicy({ ms: 1000 });
-  const told = [
+  const samples = [
     [0, 10],
     [600, 20],
     [1200, 30],
@@ -12,7 +12,7 @@ test('revisions that were replaced before the retention time may be compacted', 
     [5000, 40],
   ] as const;
   assert.deepEqual(
-    told.map(([atMs, revision]) => keeping.note(atMs, revision)),
+    samples.map(([atMs, revision]) => keeping.note(atMs, revision)),
     [0, 0, 10, 20, 40],
   );
 });

@@ -20,7 +20,7 @@ async function deleteFailing(fail: () => void): Promise<{ count: number; wasRefu
   const store = await Store.open({ dir: scratch.dir, quotaBytes: 2 ** 30, onFault: ignore, onNotice: ignore, onLost });
   try {
     const put = (key: string) =>
-      store.writes.do(() => store.keyspace.put(PutRequest.decode(encoded(PutRequest, { key: Buffer.from(key) }))));
+      store.writes.run(() => store.keyspace.put(PutRequest.decode(encoded(PutRequest, { key: Buffer.from(key) }))));
     await Promise.all(Array.from({ length: keys }, (_, at) => put(`a${at}`)));
     const { revision } = store;
     const deleting = store.writes.doSteps(function* () {
@@ -69,7 +69,7 @@ test('however many writes a client sends, those of another client take turns wit
   });
   const [many, few] = [{}, {}];
   const order: object[] = [];
-  const write = (client: object): Promise<number> => store.writes.do(() => order.push(client), client);
+  const write = (client: object): Promise<number> => store.writes.run(() => order.push(client), client);
   const all = Array.from({ length: 3000 }, () => write(many));
   await Promise.all([write(few), write(few)]);
   assert.ok(order.length <= 1000, `${order.length} writes`);

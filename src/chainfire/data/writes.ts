@@ -58,7 +58,7 @@ export class Writes {
   }
 
   /** Rejects with what `run` throws. */
-  do<T>(run: () => T, client?: object): Promise<T> {
+  run<T>(run: () => T, client?: object): Promise<T> {
     return this.#add(() => ({ next: () => ({ done: true, value: run() }) }), client);
   }
 

@@ -106,24 +106,24 @@ export interface WriteFacts {
 
 /** Merges a document into the current record: takes the operator's fields from the document and keeps all others. */
 export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecord | undefined, facts: WriteFacts): Desired {
-  const wanted = { ...(document as unknown as Fields) };
+  const desired = { ...(document as unknown as Fields) };
   const notes: string[] = [];
-  if (kind === 'node') takeDrain(wanted, current as Fields | undefined, notes);
-  if (kind === 'service' && current) keepRollout(wanted, current as unknown as Fields);
+  if (kind === 'node') takeDrain(desired, current as Fields | undefined, notes);
+  if (kind === 'service' && current) keepRollout(desired, current as unknown as Fields);
   if (current) {
-    const standing = current as unknown as Fields;
-    for (const name of new Set([...Object.keys(standing), ...Object.keys(wanted)])) {
+    const existing = current as unknown as Fields;
+    for (const name of new Set([...Object.keys(existing), ...Object.keys(desired)])) {
       const owner = ownerOf(kind, name, facts);
-      if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(wanted, name))) continue;
-      if (owner === 'first' && !Object.hasOwn(standing, name)) continue;
-      if (Object.hasOwn(wanted, name) && !same(wanted[name], standing[name]))
+      if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(desired, name))) continue;
+      if (owner === 'first' && !Object.hasOwn(existing, name)) continue;
+      if (Object.hasOwn(desired, name) && !same(desired[name], existing[name]))
         notes.push(`$.${name} is ignored: it belongs to the ${owner === 'first' ? 'controller' : owner}`);
-      if (Object.hasOwn(standing, name)) wanted[name] = standing[name];
-      else delete wanted[name];
+      if (Object.hasOwn(existing, name)) desired[name] = existing[name];
+      else delete desired[name];
     }
   }
-  if (kind === 'policy') stamp(wanted, current as Fields | undefined, facts.nowMs);
-  return { record: completed(kind, wanted, facts.nowMs) as unknown as AnyRecord, notes };
+  if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
+  return { record: completed(kind, desired, facts.nowMs) as unknown as AnyRecord, notes };
 }
 
 /** Defaults for required fields that a document may omit. */
@@ -158,25 +158,25 @@ function ownerOf(kind: Kind, name: string, facts: WriteFacts): Owner | 'newer ve
 }
 
 /** Turns a manual `state: draining` into `intent: draining`, because the controller owns `state`. */
-function takeDrain(wanted: Fields, current: Fields | undefined, notes: string[]): void {
-  if (wanted['state'] !== 'draining' || current?.['state'] === 'draining' || wanted['intent'] !== undefined) return;
-  wanted['intent'] = 'draining';
+function takeDrain(desired: Fields, current: Fields | undefined, notes: string[]): void {
+  if (desired['state'] !== 'draining' || current?.['state'] === 'draining' || desired['intent'] !== undefined) return;
+  desired['intent'] = 'draining';
   notes.push('$.state: draining becomes $.intent: draining, because $.state belongs to the controller');
 }
 
 /** Keeps the values that `rollout pause` and `rollout restart` wrote, unless the document sets them. */
-function keepRollout(wanted: Fields, current: Fields): void {
+function keepRollout(desired: Fields, current: Fields): void {
   // Jobs have neither field.
-  if (wanted['kind'] === 'job') return;
-  if (wanted['restart'] === undefined && current['restart'] !== undefined) wanted['restart'] = current['restart'];
-  const update = wanted['update'] as Fields | undefined;
+  if (desired['kind'] === 'job') return;
+  if (desired['restart'] === undefined && current['restart'] !== undefined) desired['restart'] = current['restart'];
+  const update = desired['update'] as Fields | undefined;
   const paused = (current['update'] as Fields | undefined)?.['paused'];
-  if (update?.['paused'] === undefined && paused !== undefined) wanted['update'] = { ...update, paused };
+  if (update?.['paused'] === undefined && paused !== undefined) desired['update'] = { ...update, paused };
 }
 
 /** Sets `updated_at` of a changed policy if the document omits it: among policies of equal rank, the newest wins. */
-function stamp(wanted: Fields, current: Fields | undefined, nowMs: number): void {
-  if (wanted['updated_at'] !== undefined) return;
+function stamp(desired: Fields, current: Fields | undefined, nowMs: number): void {
+  if (desired['updated_at'] !== undefined) return;
   const { updated_at: before, ...rest } = current ?? {};
-  wanted['updated_at'] = current && before !== undefined && same(rest, wanted) ? before : timestamp(nowMs);
+  desired['updated_at'] = current && before !== undefined && same(rest, desired) ? before : timestamp(nowMs);
 }

@@ -40,8 +40,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
   if (observed.isJob) return { state: 'done', text: 'seen by a controller' };
   const others = instances.filter((one) => isOther(one, status));
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
-  const wanted = observed.replicas ?? status.desired;
-  const counts = `${status.ready}/${wanted} ready, ${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
+  const desired = observed.replicas ?? status.desired;
+  const counts = `${status.ready}/${desired} ready, ${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
   const found = obstacleOf(target.service, status, instances);
   const why = found && `${found.what}${found.reason}: ${found.message}`;
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
@@ -53,7 +53,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
       ...(advice ?? { advice: adviceOn(`rollout_${rollout.state}`, { service: target.service }) }),
     };
   }
-  const complete = status.ready >= wanted && status.updated === wanted && others.length === 0 && observed.unreadable === 0;
+  const complete = status.ready >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
   if (complete && rollout?.state !== 'progressing') return { state: 'done', text: counts };
   return { state: 'waiting', text: `${counts}${why ? `: ${why}` : ''}`, ...advice };
 }

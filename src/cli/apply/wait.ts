@@ -97,11 +97,11 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
     else unreadable++;
   }
   const parsed = record && parseEntry(clusterId, record);
-  const wanted = parsed?.ok ? (parsed.entry.record as Service) : undefined;
+  const desired = parsed?.ok ? (parsed.entry.record as Service) : undefined;
   return {
     service: record?.modRevision,
-    isJob: wanted?.kind === 'job',
-    ...(wanted?.run && { replicas: replicasOf(wanted) }),
+    isJob: desired?.kind === 'job',
+    ...(desired?.run && { replicas: replicasOf(desired) }),
     status: status?.ok ? (status.entry.record as ServiceStatus) : undefined,
     instances,
     unreadable,
@@ -158,12 +158,12 @@ export async function waitRows(context: Context, rows: readonly Row[], watched: 
   changes.cancel();
   stale.cancel();
   ticking?.cancel();
-  const away = mirror.state() !== 'live';
+  const unreachable = mirror.state() !== 'live';
   mirror.close();
   board.close();
   if (code === exitCodes.interrupted) terminal.err('interrupted; the change was written and the cluster continues\n');
-  if (code === exitCodes.timedOut) await explainTimeout(context, timeoutMs, away);
-  if ((code === exitCodes.timedOut && !away) || code === exitCodes.failed) printAdvice(terminal, pending);
+  if (code === exitCodes.timedOut) await explainTimeout(context, timeoutMs, unreachable);
+  if ((code === exitCodes.timedOut && !unreachable) || code === exitCodes.failed) printAdvice(terminal, pending);
   return code;
 }
 
@@ -188,9 +188,9 @@ function tick(clock: Clock, run: () => void): { cancel(): void } {
   return { cancel: () => timer.cancel() };
 }
 
-async function explainTimeout({ store, clusterId, terminal, endpoints }: Context, timeoutMs: number, away: boolean): Promise<void> {
+async function explainTimeout({ store, clusterId, terminal, endpoints }: Context, timeoutMs: number, unreachable: boolean): Promise<void> {
   terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
-  if (away) {
+  if (unreachable) {
     terminal.err(`the store did not answer: ${endpoints.join(', ')}\n`);
     return;
   }

@@ -24,7 +24,7 @@ async function apply(context: TestContext, ...documents: Fields[]): Promise<Writ
   return writeChanges(context, await plan(context, documents));
 }
 
-async function standing(context: TestContext, key: string): Promise<Fields | undefined> {
+async function stored(context: TestContext, key: string): Promise<Fields | undefined> {
   const { kv } = await context.store.get(key);
   return kv && (JSON.parse(kv.value) as Fields);
 }
@@ -40,7 +40,7 @@ test('apply creates and updates records, and writes nothing without a change', a
   ]);
   assert.equal(context.memory.revision, after);
   assert.deepEqual((await apply(context, { ...document, replicas: 2 })).map(describeWritten), ['service/a updated']);
-  assert.deepEqual(await standing(context, serviceKey), { ...service, replicas: 2 });
+  assert.deepEqual(await stored(context, serviceKey), { ...service, replicas: 2 });
 });
 
 test('apply keeps the fields of other owners, and reports where the document differs', async () => {
@@ -58,7 +58,7 @@ test('apply keeps the fields of other owners, and reports where the document dif
   assert.deepEqual(change?.notes, ['$.state is ignored: it belongs to the controller']);
   assert.deepEqual(change?.differences, [{ path: '$.roles', before: ['worker'], after: [] }]);
   assert.equal(exitCodeOf(await writeChanges(context, [change ?? assert.fail()])), 0);
-  assert.deepEqual(await standing(context, nodeKey), { ...node, roles: [], ...observed });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, roles: [], ...observed });
 });
 
 test('omitted fields get a generated value at first, and later applies keep it', async () => {
@@ -66,18 +66,18 @@ test('omitted fields get a generated value at first, and later applies keep it',
   const key = keyOf('demo', 'cluster');
   const cluster = { kind: 'Cluster', cluster_id: 'demo', environment: 'dev' };
   await apply(context, cluster);
-  const made = await standing(context, key);
+  const made = await stored(context, key);
   assert.match(String(made?.['created_at']), /^\d{4}-\d\d-\d\dT/);
   await context.clock.advance(60_000);
   assert.deepEqual((await apply(context, cluster)).map(describeWritten), ['cluster unchanged']);
   await apply(context, { ...cluster, timings: { lease_s: 20 } });
-  assert.deepEqual(await standing(context, key), { ...made, timings: { lease_s: 20 } });
+  assert.deepEqual(await stored(context, key), { ...made, timings: { lease_s: 20 } });
   const instance = { instance_id: 'i', service: 'a', node_id: 'n1', ip: '10.0.0.1', port: 80 };
   await apply(context, { kind: 'Instance', ...instance });
-  assert.deepEqual(await standing(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, state: 'starting' });
+  assert.deepEqual(await stored(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, state: 'starting' });
   await putAs(context, keyOf('demo', 'instance', 'a', 'i'), { ...instance, state: 'ready' });
   await apply(context, { kind: 'Instance', ...instance, port: 81 });
-  assert.deepEqual(await standing(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, port: 81, state: 'ready' });
+  assert.deepEqual(await stored(context, keyOf('demo', 'instance', 'a', 'i')), { ...instance, port: 81, state: 'ready' });
   // With --force, the document must contain all required fields.
   await assert.rejects(plan(context, [cluster], true), /\$\.created_at is missing/);
 });
@@ -94,37 +94,37 @@ test('a document that replaces a broken record keeps what other owners wrote bef
     'replaces an invalid record; fields of controllers and agents are restored from its last valid version',
   ]);
   await apply(context, cluster);
-  assert.deepEqual(await standing(context, key), meta);
+  assert.deepEqual(await stored(context, key), meta);
   for (const text of ['not JSON', 'nor this']) await putAs(context, key, text);
   await apply(context, cluster);
-  assert.deepEqual(await standing(context, key), meta);
+  assert.deepEqual(await stored(context, key), meta);
   // After a deletion the store has no earlier version of the record.
   await context.store.transact([], [{ type: 'delete', key }]);
   await putAs(context, key, 'not JSON');
   await apply(context, cluster);
-  assert.equal((await standing(context, key))?.['uid'], undefined);
+  assert.equal((await stored(context, key))?.['uid'], undefined);
 });
 
 test('fields of a newer version are kept', async () => {
   const context = testContext();
   await putAs(context, nodeKey, { ...node, from_the_future: { x: 1 } });
   await apply(context, { kind: 'Node', ...node, ip: '10.0.0.2' });
-  assert.deepEqual(await standing(context, nodeKey), { ...node, ip: '10.0.0.2', from_the_future: { x: 1 } });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, ip: '10.0.0.2', from_the_future: { x: 1 } });
 });
 
 test('apply keeps the pause and the restart counter of the rollout commands if the document omits them', async () => {
   const context = testContext();
-  const standingService = { ...service, update: { max_surge: 2, paused: true }, restart: 3 };
-  await putAs(context, serviceKey, standingService);
+  const existingService = { ...service, update: { max_surge: 2, paused: true }, restart: 3 };
+  await putAs(context, serviceKey, existingService);
   const document = { kind: 'Service', ...service, update: { max_surge: 2 } };
   assert.equal((await plan(context, [document]))[0]?.verdict, 'unchanged');
   const [change] = await plan(context, [{ ...document, run: { image: 'x:2' } }]);
   assert.deepEqual(change?.differences, [{ path: '$.run.image', before: 'x:1', after: 'x:2' }]);
   assert.match(change.notes.join(), /is paused; to resume it: photoncloud-ctl rollout resume a/);
   await apply(context, { kind: 'Service', ...service, update: { paused: false }, restart: 4 });
-  assert.deepEqual(await standing(context, serviceKey), { ...service, update: { paused: false }, restart: 4 });
+  assert.deepEqual(await stored(context, serviceKey), { ...service, update: { paused: false }, restart: 4 });
   await apply(context, { kind: 'Job', name: 'a', run: { image: 'x:1' } });
-  assert.equal((await standing(context, serviceKey))?.['restart'], undefined);
+  assert.equal((await stored(context, serviceKey))?.['restart'], undefined);
 });
 
 test('after a failed rollout an unchanged document starts no retry, and apply shows the command for it', async () => {
@@ -141,7 +141,7 @@ test('a draining state written by hand becomes the intent', async () => {
   const context = testContext();
   await putAs(context, nodeKey, { ...node, state: 'active' });
   await apply(context, { kind: 'Node', ...node, state: 'draining' });
-  assert.deepEqual(await standing(context, nodeKey), { ...node, state: 'active', intent: 'draining' });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, state: 'active', intent: 'draining' });
 });
 
 test('a heartbeat between read and write is no conflict; a change by another operator is', async () => {
@@ -150,14 +150,14 @@ test('a heartbeat between read and write is no conflict; a change by another ope
   const heartbeat = await plan(context, [{ kind: 'Node', ...node, roles: [] }]);
   await putAs(context, nodeKey, { ...node, last_heartbeat: '2026-12-01T00:00:00Z' });
   assert.equal(exitCodeOf(await writeChanges(context, heartbeat)), 0);
-  assert.deepEqual(await standing(context, nodeKey), { ...node, roles: [], last_heartbeat: '2026-12-01T00:00:00Z' });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, roles: [], last_heartbeat: '2026-12-01T00:00:00Z' });
 
   const meanwhile = await plan(context, [{ kind: 'Node', ...node, roles: ['ingress'] }]);
   await putAs(context, nodeKey, { ...node, roles: [], labels: { zone: 'b' } });
   const written = await writeChanges(context, meanwhile);
   assert.equal(exitCodeOf(written), 4);
   assert.match(written.map(describeWritten).join(), /was changed meanwhile \(mod_revision \d+ → \d+\): \$\.labels\.zone: "a" → "b"/);
-  assert.deepEqual(await standing(context, nodeKey), { ...node, roles: [], labels: { zone: 'b' } });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, roles: [], labels: { zone: 'b' } });
 });
 
 test('a record that was created, deleted or broken meanwhile is a conflict, and blocks no other record', async () => {
@@ -180,7 +180,7 @@ test('a record that was created, deleted or broken meanwhile is a conflict, and 
     written.map(describeWritten).join('\n'),
     /service\/a was deleted meanwhile.*\n.*service\/b was created meanwhile: \$\.replicas: 9 → 1/,
   );
-  assert.equal((await standing(context, keyOf('demo', 'service', 'b')))?.['replicas'], 9);
+  assert.equal((await stored(context, keyOf('demo', 'service', 'b')))?.['replicas'], 9);
   assert.equal(exitCodeOf(written), 4);
 });
 
@@ -216,7 +216,7 @@ test('a broken record is repaired, and keeps the valid fields of other owners', 
   const [change] = await plan(context, [{ kind: 'Node', ...node }]);
   assert.deepEqual(change?.notes, ['replaces an invalid record']);
   await writeChanges(context, [change ?? assert.fail()]);
-  assert.deepEqual(await standing(context, nodeKey), { ...node, state: 'active' });
+  assert.deepEqual(await stored(context, nodeKey), { ...node, state: 'active' });
   await putAs(context, serviceKey, 'not JSON');
   assert.equal(exitCodeOf(await apply(context, { kind: 'Service', ...service })), 0);
   const { kv } = await context.store.get(serviceKey);
@@ -229,10 +229,10 @@ test("an operator can set an instance's state only if no agent manages the insta
   await apply(context, { kind: 'ServiceInstance', ...instance });
   await apply(context, { kind: 'ServiceInstance', ...instance, state: 'draining' });
   const key = keyOf('demo', 'instance', 'a', 'a-0');
-  assert.equal((await standing(context, key))?.['state'], 'draining');
+  assert.equal((await stored(context, key))?.['state'], 'draining');
   await putAs(context, keyOf('demo', 'assignment', 'n1', 'a', 'a-0'), {});
   await apply(context, { kind: 'ServiceInstance', ...instance, state: 'ready' });
-  assert.equal((await standing(context, key))?.['state'], 'draining');
+  assert.equal((await stored(context, key))?.['state'], 'draining');
 });
 
 test('a service without ports is created with a note, and is no upstream of another service', async () => {
@@ -242,7 +242,7 @@ test('a service without ports is created with a note, and is no upstream of anot
   assert.deepEqual(changes[0]?.notes, ['it has no ports, so no other service can call it']);
   await writeChanges(context, changes);
   const { kind: _kind, ...record } = sender;
-  assert.deepEqual(await standing(context, keyOf('demo', 'service', 'sender')), { ports: {}, protocol: 'tcp', ...record });
+  assert.deepEqual(await stored(context, keyOf('demo', 'service', 'sender')), { ports: {}, protocol: 'tcp', ...record });
   assert.deepEqual((await plan(context, [{ ...sender, replicas: 2 }]))[0]?.notes, []);
   const caller = { kind: 'Service', ...service, upstreams: [{ service: 'sender' }] };
   await assert.rejects(plan(context, [caller]), /\$\.upstreams\[0\]: a can't call sender, which has no ports/);
@@ -259,13 +259,13 @@ test('a changed policy gets a new time, an unchanged one keeps its own', async (
   const policy = { policy_id: 'p', environment: 'dev', source_service: '*', target_service: 'a', mtls_required: true, mode: 'strict' };
   const key = keyOf('demo', 'policy', 'p');
   await apply(context, { kind: 'MTLSPolicy', ...policy });
-  assert.equal((await standing(context, key))?.['updated_at'], '2026-12-01T00:00:00.000Z');
+  assert.equal((await stored(context, key))?.['updated_at'], '2026-12-01T00:00:00.000Z');
   await context.clock.advance(60_000);
   const before = context.memory.revision;
   await apply(context, { kind: 'MTLSPolicy', ...policy });
   assert.equal(context.memory.revision, before);
   await apply(context, { kind: 'MTLSPolicy', ...policy, mode: 'permissive' });
-  assert.equal((await standing(context, key))?.['updated_at'], '2026-12-01T00:01:00.000Z');
+  assert.equal((await stored(context, key))?.['updated_at'], '2026-12-01T00:01:00.000Z');
 });
 
 test("the cluster's uid can't be changed by accident", async () => {
@@ -273,5 +273,5 @@ test("the cluster's uid can't be changed by accident", async () => {
   const meta = { cluster_id: 'demo', environment: 'dev', created_at: '2026-12-01T00:00:00Z', uid: 'original', epoch: 2 };
   await putAs(context, keyOf('demo', 'cluster'), meta);
   await apply(context, { kind: 'ClusterMeta', ...meta, uid: 'another1', timings: { lease_s: 5 } });
-  assert.deepEqual(await standing(context, keyOf('demo', 'cluster')), { ...meta, timings: { lease_s: 5 } });
+  assert.deepEqual(await stored(context, keyOf('demo', 'cluster')), { ...meta, timings: { lease_s: 5 } });
 });

@@ -71,8 +71,8 @@ function decide(
   before?: AnyRecord,
 ): Change {
   const notes: string[] = [];
-  const standing = kv && standingRecord(context, kv, manifest.kind);
-  const base = standing && !standing.valid && before ? { record: before, valid: false } : standing;
+  const existing = kv && existingRecord(context, kv, manifest.kind);
+  const base = existing && !existing.valid && before ? { record: before, valid: false } : existing;
   const desired = whole ? { record: manifest.record, notes: [] } : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
   notes.push(...desired.notes);
   if (base && !base.valid)
@@ -107,7 +107,7 @@ function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord
 }
 
 /** The current record of a key; if it is invalid, its valid fields. */
-function standingRecord({ clusterId }: Context, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
+function existingRecord({ clusterId }: Context, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
   const parsed = parseEntry(clusterId, kv);
   if (parsed?.ok) return { record: parsed.entry.record, valid: true };
   try {
@@ -146,15 +146,15 @@ async function checkReadAt(context: Context, manifest: Manifest, kv: KeyValue | 
       where,
       next: 'Leave mod_revision out to create it again',
     });
-  const former = await formerRecord(context, key, readAt);
+  const previous = await previousRecord(context, key, readAt);
   const current = parseEntry(context.clusterId, kv);
-  if (!former?.ok || !current?.ok) {
+  if (!previous?.ok || !current?.ok) {
     throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, {
       where,
       next: 'Read it again and repeat the change',
     });
   }
-  const changes = differences(operatorPart(kind, former.entry.record, facts), operatorPart(kind, current.entry.record, facts));
+  const changes = differences(operatorPart(kind, previous.entry.record, facts), operatorPart(kind, current.entry.record, facts));
   if (changes.length > 0) {
     throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision}): ${changes.map(describeDifference).join('; ')}`, {
       where,
@@ -174,15 +174,15 @@ export async function lastReadable(
 ): Promise<Extract<ParsedEntry, { ok: true }> | undefined> {
   let before = modRevision;
   for (let look = 0; look < looksBack; look++) {
-    const former = await formerRecord(context, key, before - 1);
-    if (!former || former.ok) return former;
-    before = former.invalid.modRevision;
+    const previous = await previousRecord(context, key, before - 1);
+    if (!previous || previous.ok) return previous;
+    before = previous.invalid.modRevision;
   }
   return undefined;
 }
 
 /** The record at an earlier revision; undefined if it did not exist or the store has compacted it. */
-async function formerRecord({ store, clusterId }: Context, key: string, revision: number): Promise<ParsedEntry | undefined> {
+async function previousRecord({ store, clusterId }: Context, key: string, revision: number): Promise<ParsedEntry | undefined> {
   try {
     const { kvs } = await store.list(key, { revision });
     const kv = kvs.find((one) => one.key === key);

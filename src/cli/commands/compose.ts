@@ -28,7 +28,7 @@ export interface ComposeHost {
   env: Readonly<Record<string, string | undefined>>;
   terminal: Terminal;
   /** Ports of a running version of an image, for when its registry does not answer. */
-  formerPorts?: (image: string) => number[];
+  previousPorts?: (image: string) => number[];
 }
 
 const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
@@ -85,14 +85,14 @@ async function localPorts(
   return answer?.status === 200 ? exposedPortsIn(answer.text) : undefined;
 }
 
-async function exposedPorts(images: readonly string[], { env, formerPorts, terminal }: ComposeHost): Promise<Map<string, number[]>> {
+async function exposedPorts(images: readonly string[], { env, previousPorts, terminal }: ComposeHost): Promise<Map<string, number[]>> {
   const registries = new RegistryClient();
   const answers = [...new Set(images)].map(async (image) => {
     const local = await localPorts(image, env);
     const ports =
       local ??
       registries.exposedPortsOf(image).catch((error: Error) => {
-        const before = formerPorts?.(image) ?? [];
+        const before = previousPorts?.(image) ?? [];
         const kept = before.length === 0 ? '' : `, so it keeps ${before.join(', ')}`;
         terminal.err(`could not read the ports of ${image}${kept}: ${error.message}\n`);
         return before;

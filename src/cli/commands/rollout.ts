@@ -4,7 +4,7 @@ import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
-import { formerRevision } from '#plan/cluster/services/rollback-target.ts';
+import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { changeRecord, printChange, progressContext, readValid } from '#cli/apply/update-record.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
@@ -93,10 +93,10 @@ async function statusOf(context: Context, name: string): Promise<ServiceStatus |
 const leastPrefix = 6;
 
 /** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
-function isNamed({ number, revision }: ServiceRevision, wanted: string): boolean {
-  if (revision === wanted) return true;
-  if (/^[0-9]+$/.test(wanted)) return number === Number(wanted);
-  return wanted.length >= leastPrefix && revision.startsWith(wanted);
+function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
+  if (revision === requested) return true;
+  if (/^[0-9]+$/.test(requested)) return number === Number(requested);
+  return requested.length >= leastPrefix && revision.startsWith(requested);
 }
 
 /** The target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
@@ -104,21 +104,21 @@ export function undoTarget(
   service: Service,
   revisions: readonly ServiceRevision[],
   status: ServiceStatus | undefined,
-  wanted: string | undefined,
+  requested: string | undefined,
 ): ServiceRevision {
   const known = revisions.map(({ number, revision }) => `${number ?? '?'} (${revision})`).join(', ');
   const where = `service/${service.name}`;
-  if (wanted !== undefined) {
-    const found = revisions.filter((one) => isNamed(one, wanted));
+  if (requested !== undefined) {
+    const found = revisions.filter((one) => isNamed(one, requested));
     const [chosen] = found;
     if (chosen && found.length === 1) return chosen;
-    const problem = chosen ? `${JSON.stringify(wanted)} matches several revisions` : `has no revision ${JSON.stringify(wanted)}`;
+    const problem = chosen ? `${JSON.stringify(requested)} matches several revisions` : `has no revision ${JSON.stringify(requested)}`;
     const expected = known
       ? `the number or at least ${leastPrefix} digits of the id of one of ${known}`
       : 'a revision; none is recorded yet';
     throw new PhotonError('invalid_argument', problem, { where, expected });
   }
-  const chosen = formerRevision(service, revisions, status);
+  const chosen = previousRevision(service, revisions, status);
   if (chosen) return chosen;
   throw new PhotonError('not_found', 'there is no previous revision to return to', {
     where,
@@ -149,10 +149,10 @@ export async function undoRollout(context: Context, name: string, options: Rollo
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */
 function currentRevision(service: Service, status: ServiceStatus | undefined): string | undefined {
-  const wanted = revisionOf(service);
+  const requested = revisionOf(service);
   const { rollout } = status ?? {};
-  const returned = rollout?.revision === wanted && (rollout?.state === 'rolled_back' || rollout?.state === 'failed');
-  return (returned ? rollout?.from_revision : undefined) ?? wanted;
+  const returned = rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed');
+  return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
 
 export async function rolloutHistory(context: Context, name: string): Promise<number> {

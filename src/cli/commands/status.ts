@@ -42,7 +42,7 @@ interface Overview {
   /** Number of machines that wait for an approval. */
   waiting: number;
   /** The previous valid version of the meta record, if the store still has it. */
-  formerMeta: ClusterMeta | undefined;
+  previousMeta: ClusterMeta | undefined;
   /** Undefined if the store does not report it. */
   access: StoreAccessFacts | undefined;
 }
@@ -63,7 +63,7 @@ async function readOverview(context: Context): Promise<Overview> {
   const strays = kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key);
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const [cluster] = ofKind(all, 'cluster');
-  const formerMeta = cluster && (await formerMetaOf(context, cluster));
+  const previousMeta = cluster && (await previousMetaOf(context, cluster));
   const machines = (await listKind(context, 'waiting-machine')).flatMap(
     (one) => (entryOf(one)?.record as WaitingMachine | undefined) ?? [],
   );
@@ -74,12 +74,12 @@ async function readOverview(context: Context): Promise<Overview> {
     all,
     strays,
     waiting: machines.filter(({ decision }) => decision === undefined).length,
-    formerMeta,
+    previousMeta,
     access: isKnown(access) ? access.value : undefined,
   };
 }
 
-async function formerMetaOf(context: Context, cluster: Found): Promise<ClusterMeta | undefined> {
+async function previousMetaOf(context: Context, cluster: Found): Promise<ClusterMeta | undefined> {
   const { key, modRevision } = cluster.ok ? cluster.entry : cluster.invalid;
   return (await lastReadable(context, key, modRevision))?.entry.record as ClusterMeta | undefined;
 }
@@ -89,16 +89,16 @@ interface Finding {
   reason: string;
   message: string;
   /** What the operator can do; absent if the message says it. */
-  do?: string;
+  advice?: string;
 }
 
 /** Why programs do not trust this store, according to controllers and to the previous meta record. Agents write nothing to such a store. */
-function trustFindings({ all, meta, formerMeta }: Overview): Finding[] {
+function trustFindings({ all, meta, previousMeta }: Overview): Finding[] {
   const reported: ExplainedReason[] = ofKind(all, 'controller').flatMap(
     (one) => (entryOf(one)?.record as Controller | undefined)?.distrust ?? [],
   );
   const view = { revision: 0, meta: meta ?? ('invalid' as const), history: 'invalid' as const };
-  const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...formerMeta }), view);
+  const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
   return [...new Map(reported.map((one) => [one.reason, findingOf('store', one)])).values()];
 }
@@ -143,7 +143,7 @@ function findings(overview: Overview): Finding[] {
 }
 
 function findingOf(about: string, { reason, details, message }: ExplainedReason, place: Partial<About> = {}): Finding {
-  return { about, reason, message, do: adviceOn(reason, place, details) };
+  return { about, reason, message, advice: adviceOn(reason, place, details) };
 }
 
 /** `broken`: keys of invalid records, which have findings of their own. */
@@ -222,7 +222,7 @@ function printOverview({ clusterId, output, terminal, clock }: Context, overview
   const found = findings(overview);
   if (found.length === 0) return;
   out('\nNeeds attention:\n');
-  for (const { about, reason, message, do: advice } of found) {
+  for (const { about, reason, message, advice } of found) {
     out(`  ${visible(about)}: ${paint(reason, 'warn', colour)}: ${visible(message)}\n`);
     if (advice !== undefined) out(`    do: ${visible(advice)}\n`);
   }

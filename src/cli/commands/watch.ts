@@ -22,9 +22,9 @@ export async function watch(context: Context, kindName: string, args: readonly s
   const kind = kindOf(kindName);
   const data = context.output === 'json' || context.output === 'yaml';
   const companion = data ? undefined : companions[kind];
-  const wanted = args.length === 0 ? [[]] : args.map((argument) => parseIds(kind, argument));
+  const requested = args.length === 0 ? [[]] : args.map((argument) => parseIds(kind, argument));
   const below = (of: Kind): string[] =>
-    wanted.map((ids) => (ids.length === idFields(of).length ? keyOf(clusterId, of, ...ids) : prefixOf(clusterId, of, ...ids)));
+    requested.map((ids) => (ids.length === idFields(of).length ? keyOf(clusterId, of, ...ids) : prefixOf(clusterId, of, ...ids)));
   const prefixes = [...new Set(below(kind))];
   // Reads once first: an unreachable store fails at once.
   await store.get(keyOf(clusterId, 'cluster'));

@@ -116,15 +116,15 @@ function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError 
 
 const margin = 10;
 
-function textOf(context: Context, { kind, id, wanted, is, blocked, next, history }: Explanation): string {
+function textOf(context: Context, { kind, id, desired, actual, blocked, next, history }: Explanation): string {
   const { colour } = context.terminal;
   const nowMs = context.clock.now();
   const lines = [`${kind}/${id}`];
   const section = (title: string, texts: readonly string[]): void => {
     for (const [at, text] of texts.entries()) lines.push(`${(at === 0 ? title : '').padEnd(margin)}${text}`);
   };
-  section('desired', wanted.map(visible));
-  section('actual', is.map(visible));
+  section('desired', desired.map(visible));
+  section('actual', actual.map(visible));
   section(
     'blocked',
     blocked.flatMap((one) => obstacleLines(one, nowMs, colour)),
@@ -140,11 +140,7 @@ function textOf(context: Context, { kind, id, wanted, is, blocked, next, history
   return `${lines.join('\n')}\n`;
 }
 
-function obstacleLines(
-  { what, reason, why: text, since, retry_at: retryAt, do: advice }: Obstacle,
-  nowMs: number,
-  colour: boolean,
-): string[] {
+function obstacleLines({ what, reason, why: text, since, retry_at: retryAt, advice }: Obstacle, nowMs: number, colour: boolean): string[] {
   const sinceText = since === undefined ? '' : `, for ${ageOf(since, nowMs)}`;
   const retryText = retryAt === undefined ? '' : `; retried ${whenText(retryAt, nowMs)}`;
   return [

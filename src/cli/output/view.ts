@@ -9,13 +9,13 @@ import { renderTable } from './table.ts';
 
 /** Reads only the records that the table of this kind needs. */
 export async function viewFor(context: Context, kind: Kind): Promise<View> {
-  const wanted = (other: Kind): Promise<Found[]> => listKind(context, other);
+  const list = (other: Kind): Promise<Found[]> => listKind(context, other);
   const none: Found[] = [];
   const [statuses, nodes, liveness, services] = await Promise.all([
-    kind === 'service' ? wanted('service-status') : none,
-    kind === 'instance' ? wanted('node') : none,
-    kind === 'node' ? wanted('liveness') : none,
-    kind === 'instance' ? wanted('service') : none,
+    kind === 'service' ? list('service-status') : none,
+    kind === 'instance' ? list('node') : none,
+    kind === 'node' ? list('liveness') : none,
+    kind === 'instance' ? list('service') : none,
   ]);
   return viewOf(context.clock.now(), statuses, nodes, liveness, services);
 }

@@ -16,7 +16,7 @@ import { putAs, testContext } from './context.ts';
 const printed: unknown[] = [];
 
 /** Fields with sentences. `reason` is a sentence only next to a `reason_code`, and in an action. */
-const sentences: ReadonlySet<string> = new Set(['message', 'cause', 'problem', 'problems', 'lacks', 'why', 'what', 'history', 'is']);
+const sentences: ReadonlySet<string> = new Set(['message', 'cause', 'problem', 'problems', 'lacks', 'why', 'what', 'history', 'actual']);
 
 function withoutSentences(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutSentences);

@@ -190,7 +190,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   pre_stop: 'nothing: the agent stops the app after the answer',
   pre_stop_failed: 'check pre_stop.path, and the log of the app',
   output_pending: 'nothing: the agent continues by itself',
-  store_away: 'restore the store for its node: the agent then starts the instance again',
+  store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,
   crashed: ({ output }) => `read ${output}`,
   network_pending: (about) => `wait; if it stays, read the log of the agent: ${nodeLogs(about)}`,
@@ -207,7 +207,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `read its output: photoncloud-ctl job logs ${run}; then run it again: photoncloud-ctl job run ${service}`,
   job_timer: 'nothing: it continues by itself',
   waiting_for_drain: 'nothing: it continues by itself',
-  former_job: 'wait for its runs to end, or stop them',
+  previous_job: 'wait for its runs to end, or stop them',
   run_under_way: ({ run }) => `wait for the run to end, or stop it: photoncloud-ctl job stop ${run}`,
   // What doctor finds.
   record_skipped: ({ edit }) => `fix the record: ${edit}`,

@@ -62,7 +62,7 @@ export const instanceReasons = {
     { problem: 'text' },
     ({ problem }) => `the agent does not follow the store (${problem}); it creates, stops and removes nothing until it does`,
   ),
-  store_away: row(
+  store_outage: row(
     { after_s: 'number' },
     ({ after_s }) =>
       `the store was unreachable for more than ${after_s} s (disconnect.stop_after_s); the app starts again when the store is reachable`,

@@ -15,5 +15,5 @@ export const jobReasons = {
     { run: 'text', due: 'text', until: 'text' },
     ({ run, due, until }) => `the run of ${due} waits for ${run} to end, and is missed after ${until} (schedule.concurrency forbid)`,
   ),
-  former_job: row({}, () => 'it was a job: its instances start when its runs have ended'),
+  previous_job: row({}, () => 'it was a job: its instances start when its runs have ended'),
 } as const;

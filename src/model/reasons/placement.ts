@@ -43,15 +43,23 @@ export const placementReasons = {
       node: 'text',
       cpu: 'number?',
       cpu_free: 'number?',
-      cpu_wanted: 'number?',
+      cpu_requested: 'number?',
       memory: 'number?',
       memory_free: 'number?',
-      memory_wanted: 'number?',
+      memory_requested: 'number?',
     },
-    ({ node, cpu, cpu_free: cpuFree, cpu_wanted: cpuWanted, memory, memory_free: memoryFree = 0, memory_wanted: memoryWanted = 0 }) => {
+    ({
+      node,
+      cpu,
+      cpu_free: cpuFree,
+      cpu_requested: cpuRequested,
+      memory,
+      memory_free: memoryFree = 0,
+      memory_requested: memoryRequested = 0,
+    }) => {
       const lacks = [
-        ...(cpu === undefined ? [] : [`${cpuFree} of ${cpu} millicores free, ${cpuWanted} wanted`]),
-        ...(memory === undefined ? [] : [`${mib(memoryFree)} of ${mib(memory)} MiB free, ${mib(memoryWanted)} wanted`]),
+        ...(cpu === undefined ? [] : [`${cpuFree} of ${cpu} millicores free, ${cpuRequested} desired`]),
+        ...(memory === undefined ? [] : [`${mib(memoryFree)} of ${mib(memory)} MiB free, ${mib(memoryRequested)} desired`]),
       ];
       return `${node} has too little room: ${lacks.join('; ')}`;
     },

@@ -98,8 +98,8 @@ describe('issuing', () => {
     for (const { certPem } of [long, client, member]) assert.equal(doubts(certPem, '-purpose', 'sslclient'), undefined);
     assert.equal(doubts(member.certPem, '-purpose', 'sslserver', '-verify_ip', '10.0.0.1'), undefined);
     const rules = { anchors: trustAnchors(authorities.root.certPem), clusterId: 'demo', now, revoked: new Set<string>() };
-    const judge = (pem: string) => verifyPeer([...readCertificates(pem), authorities.issuing.certificate.raw], rules);
-    const [one, other, identity] = [judge(client.certPem), judge(member.certPem), judge(service.certPem)];
+    const check = (pem: string) => verifyPeer([...readCertificates(pem), authorities.issuing.certificate.raw], rules);
+    const [one, other, identity] = [check(client.certPem), check(member.certPem), check(service.certPem)];
     assert.equal(!one.ok && one.reason, 'wrong_extended_key_usage');
     assert.equal(!other.ok && other.reason, 'not_one_uri_san');
     assert.equal(identity.ok && identity.identity.name, 'root');

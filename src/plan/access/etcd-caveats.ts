@@ -47,7 +47,7 @@ const flaws: readonly Flaw[] = [
     mended: { '3.4': 42, '3.5': 28, '3.6': 9 },
   },
   {
-    id: 'former_values',
+    id: 'previous_values',
     message: 'a write in a transaction returns the previous value, even to a client that has no permission to read it (CVE-2026-44283)',
     mended: { '3.4': 44, '3.5': 30, '3.6': 11 },
   },
@@ -64,7 +64,7 @@ const flaws: readonly Flaw[] = [
 ];
 
 /** The embedded store ends a watch when its rights are revoked, and checks whether certificates are. */
-const ofEtcdOnly = new Set(['standing_watches', 'revoked_certificates']);
+const ofEtcdOnly = new Set(['open_watches', 'revoked_certificates']);
 
 /** Limits of every version of etcd. */
 const always: readonly StoreLimit[] = [
@@ -74,7 +74,7 @@ const always: readonly StoreLimit[] = [
     next: 'Keep secrets out of `env`: use `run.secret_files`, or `run.env_file`',
   },
   {
-    id: 'standing_watches',
+    id: 'open_watches',
     message: 'a client that loses a permission still receives the changes that it watches, until its connection ends',
     next: 'To end all watches at once, restart the etcd members one after another',
   },

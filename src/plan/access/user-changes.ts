@@ -45,12 +45,12 @@ export function stepsToGrant(
   const steps: StoreUserStep[] = [];
   const roles = new Map(clients.flatMap((client) => rolesFor(clusterId, client)).map((role) => [role.name, role.rights]));
   for (const [role, rights] of roles) {
-    const wanted = new Map(rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read'] as const));
-    const changes = roleSteps(role, wanted, found);
+    const desired = new Map(rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read'] as const));
+    const changes = roleSteps(role, desired, found);
     const isMore = (step: StoreUserStep): boolean => step.step !== 'grant_right' || found.roles.get(role)?.get(step.prefix) !== 'readwrite';
     steps.push(...(keepsMore ? changes.filter(isMore) : changes));
     if (role === rootRole || keepsMore) continue;
-    for (const prefix of found.roles.get(role)?.keys() ?? []) if (!wanted.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
+    for (const prefix of found.roles.get(role)?.keys() ?? []) if (!desired.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
   }
   for (const client of clients) {
     const own = storeRoles(clusterId, client).map(({ name }) => name);
@@ -66,9 +66,9 @@ function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'op
   const user = storeUser(clusterId, client);
   const has = found.users.get(user) ?? [];
   const role = client.role ?? personRoleOf(clusterId, has) ?? 'operator';
-  const wanted = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
-  const excess = new Set(rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !wanted.includes(name) ? [name] : [])));
-  return [...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const), ...userSteps(user, wanted, found)];
+  const desired = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
+  const excess = new Set(rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !desired.includes(name) ? [name] : [])));
+  return [...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const), ...userSteps(user, desired, found)];
 }
 
 export interface StorePerson {
@@ -84,12 +84,12 @@ export function peopleIn(clusterId: string, users: StoreUsers['users']): StorePe
   });
 }
 
-function roleSteps(role: string, wanted: ReadonlyMap<string, StoreRight>, found: StoreUsers): StoreUserStep[] {
+function roleSteps(role: string, desired: ReadonlyMap<string, StoreRight>, found: StoreUsers): StoreUserStep[] {
   const has = found.roles.get(role);
   const steps: StoreUserStep[] = has ? [] : [{ step: 'add_role', role }];
   // etcd's own role has all rights, and no list of them.
   if (role === rootRole) return steps;
-  for (const [prefix, right] of wanted) {
+  for (const [prefix, right] of desired) {
     if (has?.get(prefix) === right) continue;
     steps.push({ step: 'grant_right', role, prefix, write: right !== 'read', ...(right === 'write' && { read: false }) });
   }

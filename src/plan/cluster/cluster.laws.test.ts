@@ -307,7 +307,7 @@ function checked(cluster: ModelCluster, action: ClusterAction): void {
     if (action.kind === 'instance_drain' && now.ready < was.ready)
       assert.ok(
         now.ready >= replicas - unavailable,
-        `${service}: ${now.ready} ready after ${action.reason}, ${replicas} - ${unavailable} wanted`,
+        `${service}: ${now.ready} ready after ${action.reason}, ${replicas} - ${unavailable} desired`,
       );
   }
   assertPortsUnique(cluster);
@@ -328,11 +328,11 @@ function assertMayDelete(cluster: ModelCluster, action: ClusterAction, key: stri
   assert.ok(record && typeof record === 'object' && record.instance_id, `${key} is broken: unknown, not absent`);
   if (record.state === 'gone') return;
   const { tables } = cluster;
-  const away =
+  const lost =
     !tables.liveness.has(record.node_id) &&
     action.guards.some((guard) => guard.key.endsWith(`/liveness/${record.node_id}`) && guard.modRevision === 0);
   const unassigned = !cluster.store.has(cluster.key('assignment', record.node_id, record.service, record.instance_id));
-  assert.ok(away || unassigned, `${action.kind} deletes ${key} in state ${record.state}: ${action.reason}`);
+  assert.ok(lost || unassigned, `${action.kind} deletes ${key} in state ${record.state}: ${action.reason}`);
   assert.ok(!tables.invalid.has(cluster.key('node', record.node_id)), 'its node is unknown');
 }
 

@@ -290,7 +290,7 @@ test('a node with a full disk keeps its instances and gets no new ones', () => {
   const cluster = threeNodes();
   cluster.put('service', serviceOf('web', { replicas: 3 }));
   cluster.settle();
-  const standing = cluster.instances('web');
+  const existing = cluster.instances('web');
   const full = { type: 'disk_full', reason: 'disk_full', message: 'no space left on device', since: '2026-01-01T00:00:00.000Z' };
   const conditions = [...(cluster.node('a')?.conditions ?? []), full];
   cluster.put('node', { ...cluster.node('a'), node_id: 'a', ip: '10.0.0.1', conditions });
@@ -304,7 +304,7 @@ test('a node with a full disk keeps its instances and gets no new ones', () => {
   assert.equal(cluster.instances('web').length, 9);
   assert.deepEqual(
     on('a'),
-    standing.filter((one) => one.node_id === 'a').map((one) => one.instance_id),
+    existing.filter((one) => one.node_id === 'a').map((one) => one.instance_id),
   );
 });
 
@@ -546,8 +546,8 @@ test('if a foreign process uses the port of a route, the table and the sidecar g
   cluster.settle();
   const bind = (): number => cluster.assignments('ingress')[0]?.mesh.upstreams?.[0]?.bind ?? 0;
   const before = bind();
-  const told = { type: 'sidecar_problem', ...explain('port_taken', { port: before }), since: '2026-01-01T00:00:00Z' };
-  const taken = routePortsTaken({ conditions: [told, { ...told, reason: 'sidecar_problem' }] });
+  const reported = { type: 'sidecar_problem', ...explain('port_taken', { port: before }), since: '2026-01-01T00:00:00Z' };
+  const taken = routePortsTaken({ conditions: [reported, { ...reported, reason: 'sidecar_problem' }] });
   assert.deepEqual(taken, [before]);
   cluster.avoidedPorts.set('machine-a', new Map(taken.map((port) => [port, cluster.monotonicMs + 1e9])));
   cluster.settle();

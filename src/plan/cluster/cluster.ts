@@ -12,7 +12,7 @@ import { planAuthorities } from './certificates/ca-rotation.ts';
 import { createContext, planAction, type PlanContext, replace } from './context.ts';
 import { cycleConditions } from './services/dependencies.ts';
 import { type IngressPlan, planIngress } from './ingress.ts';
-import { hasRuns, planFormerJob, planJob } from './jobs/jobs.ts';
+import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
 import { planManaged } from './services/managed/reconcile.ts';
 import { planNodes } from './nodes/node-status.ts';
 import type { Plan } from '#plan/shared/plan.ts';
@@ -138,6 +138,6 @@ function planOne(context: PlanContext, ingress: IngressPlan, name: string): Serv
 function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const { kind, name, run } = entry.record;
   if (kind === 'job') return planJob(context, entry);
-  if (hasRuns(context, name)) return planFormerJob(context, entry);
+  if (hasRuns(context, name)) return planPreviousJob(context, entry);
   return run ? planManaged(context, entry) : planUnmanaged(context, entry);
 }

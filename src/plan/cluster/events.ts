@@ -109,9 +109,9 @@ export function subjectOf(clusterId: string, key: string): Pick<EventNote, 'kind
   return { kind, id, ...(kind === 'instance' && service !== undefined && { service }) };
 }
 
-function subjectNotes(tables: ClusterTables, key: string, told: Explained, cause: string): EventNote[] {
+function subjectNotes(tables: ClusterTables, key: string, explained: Explained, cause: string): EventNote[] {
   const subject = subjectOf(tables.clusterId, key);
-  return subject ? [{ ...subject, ...told, cause }] : [];
+  return subject ? [{ ...subject, ...explained, cause }] : [];
 }
 
 type Tell = (record: Pick<ServiceInstance, 'node_id' | 'slot' | 'revision'>) => Explained;
@@ -129,8 +129,8 @@ function assignmentNotes(action: ClusterAction, tell: Tell): EventNote[] {
   return record ? [noteOf(record, tell(record), action.reason)] : [];
 }
 
-function noteOf({ instance_id, service }: ServiceInstance, told: Explained, cause: string): EventNote {
-  return { kind: 'instance', id: instance_id, service, ...told, cause };
+function noteOf({ instance_id, service }: ServiceInstance, explained: Explained, cause: string): EventNote {
+  return { kind: 'instance', id: instance_id, service, ...explained, cause };
 }
 
 function isInstance(record: AnyRecord | undefined): record is ServiceInstance {
@@ -148,7 +148,7 @@ function deleted({ action, tables }: Done): EventNote[] {
 // ---------------------------------------------------------------- nodes
 
 /** Conditions that have their own events. */
-const toldOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss']);
+const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss']);
 
 function nodeEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;
@@ -159,7 +159,7 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   const [wasLost, isLost] = [has(before, 'node_lost'), has(after, 'node_lost')];
   const [wasDraining, isDraining] = [has(before, 'draining'), has(after, 'draining')];
   const notes: EventNote[] = [];
-  const add = (told: Explained): void => void notes.push({ kind: 'node', id, ...told, cause: action.reason });
+  const add = (explained: Explained): void => void notes.push({ kind: 'node', id, ...explained, cause: action.reason });
   if (isLost && !wasLost) add(explain('lost'));
   if (after.state === 'failed' && before?.state !== 'failed') add(explain('failed'));
   if (wasLost && !isLost) add(explain('back'));
@@ -167,7 +167,7 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   if (isDraining && !wasDraining) add(explain('draining', { node: id }));
   if (isDraining?.reason === 'done' && wasDraining?.reason !== 'done') add(explain('drained'));
   notes.push(
-    ...conditionEvents({ kind: 'node', id }, before?.conditions ?? [], after.conditions ?? [], (type) => !toldOtherwise.has(type)),
+    ...conditionEvents({ kind: 'node', id }, before?.conditions ?? [], after.conditions ?? [], (type) => !reportedOtherwise.has(type)),
   );
   return notes;
 }
@@ -183,7 +183,7 @@ const rolloutCodes = {
 } as const satisfies Record<NonNullable<ServiceStatus['rollout']>['state'], ReasonCode>;
 
 /** Broken records and mass loss are reported once, not for every affected service. */
-const toldElsewhere: ReadonlySet<string> = new Set(['invalid_record', 'mass_loss']);
+const reportedElsewhere: ReadonlySet<string> = new Set(['invalid_record', 'mass_loss']);
 
 function statusEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as ServiceStatus | undefined;
@@ -205,7 +205,7 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     }));
   // The rollout reports its pause.
   notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => reason !== 'rollout_paused'));
-  notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !toldElsewhere.has(type)));
+  notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)));
   return notes;
 }
 

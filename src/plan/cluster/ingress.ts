@@ -46,13 +46,13 @@ export function planIngress(context: PlanContext): IngressPlan {
   const claims = settleClaims(context, conflicts);
   const routed = new Set<string>();
   const serving = new Set<string>();
-  const untold = brokenWithoutRoutes(context);
+  const unreported = brokenWithoutRoutes(context);
   for (const node of context.nodes.known) {
     const record = node.entry?.record;
     if (!record?.roles?.includes(ingressRole)) continue;
     serving.add(node.id);
     if (node.health !== 'alive') continue;
-    for (const called of publish(context, node, record, claims, untold)) routed.add(parseCalledName(called).service);
+    for (const called of publish(context, node, record, claims, unreported)) routed.add(parseCalledName(called).service);
   }
   withdraw(context, serving);
   return { conflicts, isRouted: (service) => routed.has(service) };
@@ -98,12 +98,12 @@ function explainConflict({ claim: { host, path, service }, holder }: RouteConfli
 }
 
 /** The service of each host and path, in the order of the table. */
-function settleClaims(context: PlanContext, told: Map<string, ReportedCondition[]>): Claim[] {
+function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): Claim[] {
   const { claims, conflicts } = settleRoutes(context.snapshot.tables.services.values(), publishedOfBroken(context));
   for (const conflict of conflicts) {
     const { at, claim, key } = conflict;
     const condition = { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` };
-    told.set(claim.service, [...(told.get(claim.service) ?? []), condition]);
+    reported.set(claim.service, [...(reported.get(claim.service) ?? []), condition]);
   }
   return claims.sort(bySpecificity);
 }
@@ -127,8 +127,10 @@ function publishedOfBroken(context: PlanContext): Claim[] {
 /** Broken services without routes in any readable table: an unreadable table may have their routes. */
 function brokenWithoutRoutes(context: PlanContext): readonly string[] {
   if (context.invalid.services.size === 0 || context.invalid.ingress.size === 0) return [];
-  const told = new Set([...context.snapshot.tables.ingress.values()].flatMap(({ record }) => record.routes.map((route) => route.service)));
-  return [...context.invalid.services.keys()].filter((service) => !told.has(service));
+  const reported = new Set(
+    [...context.snapshot.tables.ingress.values()].flatMap(({ record }) => record.routes.map((route) => route.service)),
+  );
+  return [...context.invalid.services.keys()].filter((service) => !reported.has(service));
 }
 
 /** Exact hosts before wildcards, longer paths first; then by name. */
@@ -167,7 +169,7 @@ function publish(
   node: NodeView,
   record: Node,
   claims: readonly Claim[],
-  untold: readonly string[],
+  unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
   const table = tables.ingress.get(node.id);
@@ -179,8 +181,8 @@ function publish(
   if (context.invalid.ingress.has(node.id)) {
     // The agent still serves the last table that it could read.
     for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
-    if (untold.length > 0) {
-      const problem = `is invalid, and may have routes of services whose records are invalid too (${untold.join(', ')})`;
+    if (unreported.length > 0) {
+      const problem = `is invalid, and may have routes of services whose records are invalid too (${unreported.join(', ')})`;
       context.blocked.push({ key: tableKey, ...explain('invalid_record', { key: tableKey, problem }) });
       return leading;
     }
@@ -204,16 +206,16 @@ function publish(
       listen: table?.record.listen ?? [],
       routes,
     };
-    writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? standing(context, tableKey) });
+    writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
   }
   if (assignment && !sameJson(assignment, before?.record))
-    writes.push({ key: assignmentKey, record: assignment, expect: before?.modRevision ?? standing(context, assignmentKey) });
+    writes.push({ key: assignmentKey, record: assignment, expect: before?.modRevision ?? modRevisionOf(context, assignmentKey) });
   if (writes.length > 0) planAction(context, 'ingress_write', tableKey, 'its routes changed', writes);
   return leading;
 }
 
 /** mod_revision of the unreadable record that the controller replaces; 0 if there is none. */
-function standing(context: PlanContext, key: string): number {
+function modRevisionOf(context: PlanContext, key: string): number {
   return context.snapshot.tables.invalid.get(key)?.modRevision ?? 0;
 }
 

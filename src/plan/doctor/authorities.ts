@@ -4,10 +4,10 @@ import { isIssuing, signingCa } from '#plan/security/ca-record.ts';
 import { leafLifetimeMs } from '#plan/security/certificate-lifetime.ts';
 import { reasonOf } from '#model/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
-import { examineSecrets } from './key-files.ts';
+import { checkSecrets } from './key-files.ts';
 import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, span, type Trouble, troublesOf, warn } from './finding.ts';
 
-export function examineDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {
+export function checkDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {
   if (!isKnown(directory)) return checkFindings('ca_directory', [notChecked(directory)], 0, '');
   const { generations, path, secrets, uid } = directory.value;
   const troubles = [...generations].map(([caId, problem]) => {
@@ -20,7 +20,7 @@ export function examineDirectory({ authorities }: StoreFacts, directory: Known<D
     return [generations.has(signing) ? undefined : fail(reasonOf('ca_missing', { path, ca: signing }))];
   });
   return [
-    ...examineSecrets('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
+    ...checkSecrets('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
     ...checkFindings('ca_directory', troubles, generations.size, 'keys, certificates and roots in the CA directory belong together'),
     ...checkFindings('ca_signing', signs, 1, 'the CA that signs for the cluster is in the CA directory'),
   ];
@@ -29,7 +29,7 @@ export function examineDirectory({ authorities }: StoreFacts, directory: Known<D
 /** No certificate outlives its issuer, so the next CA must sign before the lifetimes of new certificates get short. */
 const rotateBeforeMs = 2 * leafLifetimeMs;
 
-export function examineExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
+export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
   const troubles = troublesOf(authorities, (record) =>
     (record?.authorities ?? [])
       .filter(({ state }) => state !== 'retired')

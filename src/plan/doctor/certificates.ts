@@ -22,7 +22,7 @@ interface Held {
   caId: string | undefined;
 }
 
-export function examineCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
+export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
   const others = heldElsewhere(store, agent?.nodeId);
   const held = [...(agent ? heldHere(agent) : []), ...(isKnown(others) ? others.value : [])];
   const elsewhere = isKnown(others) ? [] : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
@@ -93,9 +93,9 @@ function heldElsewhere({ alive, assigned, issued, nodeCertificates }: StoreFacts
   if (!isKnown(nodeCertificates)) return nodeCertificates;
   const records = { nodes: nodeCertificates.value, issued: issued.value, revoked: [], authorities: undefined };
   // The record of a removed service stays until the certificate expires.
-  const isUsed = ({ former, holder, node_id: nodeId = '' }: InventoryEntry): boolean => {
+  const isUsed = ({ previous, holder, node_id: nodeId = '' }: InventoryEntry): boolean => {
     const service = holder.startsWith('service/') ? holder.slice('service/'.length) : undefined;
-    return !former && nodeId !== here && alive.value.has(nodeId) && (service === undefined || assigned.value.has(`${nodeId}/${service}`));
+    return !previous && nodeId !== here && alive.value.has(nodeId) && (service === undefined || assigned.value.has(`${nodeId}/${service}`));
   };
   return { value: certificateInventory(records, 0).filter(isUsed).map(heldOf) };
 }

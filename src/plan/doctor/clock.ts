@@ -12,7 +12,7 @@ const toleratedMs = 90_000;
 /** The controller copies a heartbeat into the node's record after this time. */
 const copiedEveryMs = 300_000;
 
-export function examineClock({ nowMs, store }: DoctorFacts): Finding[] {
+export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
   const { alive, meta, nodes } = store;
   const heartbeatMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;
   const own = troublesOf(nodes, (records) => {
@@ -36,7 +36,7 @@ export function examineClock({ nowMs, store }: DoctorFacts): Finding[] {
     ? nodes.value.flatMap(({ node_id: id, conditions = [] }) =>
         conditions
           .filter(({ type }) => type === 'clock_off')
-          .map(({ message }): Trouble => ({ result: 'warn', message: `node/${id}: ${message}`, do: adviceOn('clock_off') })),
+          .map(({ message }): Trouble => ({ result: 'warn', message: `node/${id}: ${message}`, advice: adviceOn('clock_off') })),
       )
     : [];
   return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');

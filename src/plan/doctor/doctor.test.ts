@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { IssuedCertificate, Node } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { explain } from '#model/reasons.ts';
-import { examine, topics } from './doctor.ts';
+import { diagnose, topics } from './doctor.ts';
 import type { AgentFacts, DirectoryFacts, DoctorFacts, FileFacts, HolderFacts, OwnCertificate } from './facts.ts';
 import type { Finding, Known } from './finding.ts';
 
@@ -117,7 +117,7 @@ function well(): Facts {
 function found(change: Change): Finding[] {
   const facts = well();
   change(facts);
-  return examine(facts, topics).filter(({ result }) => result !== 'pass');
+  return diagnose(facts, topics).filter(({ result }) => result !== 'pass');
 }
 
 const set = <T>(fact: Known<T>, value: T | { unknown: string; next: string }): void =>
@@ -125,7 +125,7 @@ const set = <T>(fact: Known<T>, value: T | { unknown: string; next: string }): v
 
 describe('doctor', () => {
   test('if all is well, each check reports it once, without advice', () => {
-    const findings = examine(well(), topics);
+    const findings = diagnose(well(), topics);
     assert.deepEqual(
       findings.filter(({ result }) => result !== 'pass'),
       [],
@@ -150,7 +150,7 @@ describe('doctor', () => {
       'store_space',
       'store_access',
       'node_access',
-      'standing_watches',
+      'open_watches',
       'revoked_certificates',
       'controllers_are_root',
       'store_people',
@@ -165,7 +165,7 @@ describe('doctor', () => {
     ]);
     assert.ok(findings.every((finding) => !('do' in finding)));
     assert.deepEqual(
-      examine(well(), ['machine']).map(({ check }) => check),
+      diagnose(well(), ['machine']).map(({ check }) => check),
       checks.slice(-8),
     );
   });
@@ -253,7 +253,7 @@ describe('doctor', () => {
           const record = (store.issued as { value: IssuedCertificate[] }).value[0] as IssuedCertificate;
           Object.assign(record, {
             fingerprint_sha256: fingerprint('8'),
-            former: [{ fingerprint_sha256: fingerprint('b'), expires_at: at(80) }],
+            previous: [{ fingerprint_sha256: fingerprint('b'), expires_at: at(80) }],
           });
         },
         ['certificate_record', 'warn', /service\/web: a newer certificate was issued/, /why node\/node-1/],
@@ -410,7 +410,7 @@ describe('doctor', () => {
       [
         'an etcd whose access control can be bypassed',
         ({ store }) => set(store.access, { isOn: true, isFull: false, version: '3.6.10', peerUrls: ['http://a:2380', 'http://b:2380'] }),
-        ['former_values', 'warn', /returns the previous value/, /Upgrade etcd/],
+        ['previous_values', 'warn', /returns the previous value/, /Upgrade etcd/],
         ['open_watches', 'warn', /./, /Upgrade etcd/],
         ['open_peers', 'warn', /in plaintext/, /./],
       ],
@@ -430,7 +430,7 @@ describe('doctor', () => {
       );
       for (const [index, [, , message, advice]] of expected.entries()) {
         assert.match(findings[index]?.message ?? '', message);
-        assert.match(findings[index]?.do ?? '', advice);
+        assert.match(findings[index]?.advice ?? '', advice);
       }
     });
   }
@@ -439,17 +439,17 @@ describe('doctor', () => {
     const facts = well();
     const known = Object.keys(facts.store).filter((key) => key !== 'broken');
     const store = { ...Object.fromEntries(known.map((key) => [key, denied])), broken: [] } as unknown as DoctorFacts['store'];
-    const findings = examine({ ...facts, store }, ['cert']);
+    const findings = diagnose({ ...facts, store }, ['cert']);
     const passed = findings.filter(({ result }) => result === 'pass').map(({ check }) => check);
     assert.deepEqual(passed, ['key_files', 'certificate', 'ca_key_files', 'ca_directory']);
-    for (const { check, result, message, do: advice } of findings)
+    for (const { check, result, message, advice } of findings)
       if (result !== 'pass')
         assert.deepEqual([result, message.startsWith('not checked: '), advice], ['warn', true, 'run it as root'], check);
   });
 
   test('without an agent doctor reports the checks of the store, and that it did not check this machine', () => {
     const { authorities: _directory, ...facts } = well();
-    const findings = examine({ ...facts, agent: denied }, ['cert', 'machine']);
+    const findings = diagnose({ ...facts, agent: denied }, ['cert', 'machine']);
     assert.deepEqual(
       findings.map(({ check, result }) => `${check} ${result}`),
       ['agent warn', 'expiry pass', 'revoked pass', 'issuer pass', 'ca_expiry pass', 'clock pass'],

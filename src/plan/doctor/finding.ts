@@ -9,10 +9,10 @@ export interface Finding {
   result: 'pass' | 'warn' | 'fail';
   message: string;
   /** What to do next; absent if the check passes. */
-  do?: string;
+  advice?: string;
 }
 
-export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; do: string };
+export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string };
 
 /** A fact, or why it is unknown. */
 export type Known<T> = { value: T } | Unknown;
@@ -29,7 +29,7 @@ export function isKnown<T>(fact: Known<T>): fact is { value: T } {
 
 /** A problem with its sentence and advice. `reason` comes from `reasonOf` of the catalogue. */
 export function warn(reason: Reason, about?: Partial<About>): Trouble {
-  return { result: 'warn', message: sentenceOf(reason), do: adviceOn(reason.code, about, { ...reason.details }) };
+  return { result: 'warn', message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }) };
 }
 
 export function fail(reason: Reason, about?: Partial<About>): Trouble {
@@ -37,19 +37,19 @@ export function fail(reason: Reason, about?: Partial<About>): Trouble {
 }
 
 export function notChecked({ unknown, next }: Unknown): Trouble {
-  return { result: 'warn', message: `not checked: ${unknown}`, do: next };
+  return { result: 'warn', message: `not checked: ${unknown}`, advice: next };
 }
 
 /** The distinct problems of a check, or one line if there are none; nothing if there was nothing to check. */
 export function checkFindings(check: string, troubles: readonly (Trouble | undefined)[], count: number, well: string): Finding[] {
   const found = new Map(troubles.flatMap((one) => (one === undefined ? [] : [[one.message, one]])));
-  if (found.size > 0) return [...found.values()].map(({ result, message, do: advice }) => ({ check, result, message, do: advice }));
+  if (found.size > 0) return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];
 }
 
 /** The problems that follow from a fact, or the report that it is unknown. */
-export function troublesOf<T>(fact: Known<T>, judge: (value: T) => (Trouble | undefined)[]): (Trouble | undefined)[] {
-  return isKnown(fact) ? judge(fact.value) : [notChecked(fact)];
+export function troublesOf<T>(fact: Known<T>, check: (value: T) => (Trouble | undefined)[]): (Trouble | undefined)[] {
+  return isKnown(fact) ? check(fact.value) : [notChecked(fact)];
 }
 
 /** A duration in words. */

@@ -4,7 +4,7 @@ import type { FileFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, type Known, type Trouble, troublesOf } from './finding.ts';
 
 /** `uid`: the expected owner. `renew`: the command that replaces such a key. */
-export function examineSecrets(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
+export function checkSecrets(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
   const troubles = troublesOf(secrets, (files) => files.map((file) => troubleOf(file, uid, renew)));
   const count = isKnown(secrets) ? secrets.value.length : 0;
   return checkFindings(check, troubles, count, 'only their owner can read or replace keys');

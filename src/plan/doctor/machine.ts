@@ -5,7 +5,7 @@ import { adviceOn } from '#model/reasons/advice.ts';
 import type { MachineFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, type Trouble, troublesOf, warn } from './finding.ts';
 
-export function examineMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
+export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
   const kept = troublesOf(volatile, (value) => [value ? warn(reasonOf('data_in_memory')) : undefined]);
   const handedOn = troublesOf(migrates, (value) => [value === false ? warn(reasonOf('connections_reset')) : undefined]);
   return [
@@ -16,23 +16,23 @@ export function examineMachine({ dockerd, isolation, migrates, unit, volatile }:
       isKnown(migrates) && migrates.value === undefined ? 0 : 1,
       'a change of routes resets no connection',
     ),
-    ...examineIsolation(isolation),
-    ...examineDockerd(dockerd, isKnown(isolation) && isolation.value === 'on'),
-    ...examineUnit(unit),
+    ...checkIsolation(isolation),
+    ...checkDockerd(dockerd, isKnown(isolation) && isolation.value === 'on'),
+    ...checkUnit(unit),
   ];
 }
 
 /** As the agent of this machine reports it. */
-export function examineNames(nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
+export function checkNames(nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
   const troubles = troublesOf(nodes, (records) =>
     (records.find(({ node_id: id }) => id === nodeId)?.conditions ?? []).flatMap(({ message, type }): Trouble[] =>
-      type === 'names_off' || type === 'names_missing' ? [{ result: 'warn', message, do: adviceOn(type) }] : [],
+      type === 'names_off' || type === 'names_missing' ? [{ result: 'warn', message, advice: adviceOn(type) }] : [],
     ),
   );
   return checkFindings('names', troubles, 1, 'containers can call services by name');
 }
 
-function examineIsolation(isolation: MachineFacts['isolation']): Finding[] {
+function checkIsolation(isolation: MachineFacts['isolation']): Finding[] {
   const problems = { missing: 'its rules are not in the packet filter', off: 'mesh.packet_filter is false' };
   const troubles = troublesOf(isolation, (state) => [
     state === undefined || state === 'on' ? undefined : warn(reasonOf('isolation_off', { problem: problems[state] })),
@@ -42,7 +42,7 @@ function examineIsolation(isolation: MachineFacts['isolation']): Finding[] {
 }
 
 /** `isIsolated`: the agent's rules close the ports of its containers, whatever Docker's version. */
-function examineDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Finding[] {
+function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Finding[] {
   const count = isKnown(dockerd) && !dockerd.value ? 0 : 1;
   const restarts = troublesOf(dockerd, (engine) => [engine?.liveRestore === false ? warn(reasonOf('live_restore_off')) : undefined]);
   const limits = troublesOf(dockerd, (engine) => [
@@ -60,7 +60,7 @@ function examineDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): 
   ];
 }
 
-function examineUnit(unit: MachineFacts['unit']): Finding[] {
+function checkUnit(unit: MachineFacts['unit']): Finding[] {
   const troubles = troublesOf(unit, (found) => [
     found && found.killMode !== 'process' && found.killMode !== 'none'
       ? warn(reasonOf('kill_mode', { unit: found.name, mode: found.killMode }))

@@ -19,7 +19,7 @@ export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   });
 }
 
-export function examineHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
+export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const { holders, nodeId, roots } = agent;
   const owned = ownedCertificates(agent);
   const ofServices = owned.filter(({ holder }) => holder.kind === 'service');
@@ -64,17 +64,17 @@ function certificateTrouble(agent: AgentFacts, holder: HolderFacts): Trouble | u
   const { files, keyFits, refusal } = certificate.value;
   if (!keyFits) return fail(reasonOf('certificate_mismatch', { holder: who, path: files.key }), about);
   // Without any root, the trust bundle is the problem, and has its own finding.
-  const isJudged = !isKnown(agent.roots) || agent.roots.value.length > 0;
-  if (refusal === undefined || !isJudged) return undefined;
+  const isChecked = !isKnown(agent.roots) || agent.roots.value.length > 0;
+  if (refusal === undefined || !isChecked) return undefined;
   return fail(reasonOf('certificate_refused', { holder: who, path: files.cert, problem: refusal }), about);
 }
 
 function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): Trouble[] {
   if (!isKnown(authorities)) return [notChecked(authorities)];
-  const wanted = authorities.value ? trustedRoots(authorities.value).map(({ ca_id }) => ca_id) : roots;
+  const expected = authorities.value ? trustedRoots(authorities.value).map(({ ca_id }) => ca_id) : roots;
   return [
-    ...wanted.filter((id) => !roots.includes(id)).map((ca) => fail(reasonOf('root_missing', { ca }))),
-    ...roots.filter((id) => !wanted.includes(id)).map((ca) => warn(reasonOf('root_untrusted', { ca }))),
+    ...expected.filter((id) => !roots.includes(id)).map((ca) => fail(reasonOf('root_missing', { ca }))),
+    ...roots.filter((id) => !expected.includes(id)).map((ca) => warn(reasonOf('root_untrusted', { ca }))),
   ];
 }
 
@@ -83,7 +83,7 @@ function recordTrouble(store: StoreFacts, agent: AgentFacts, { who, holder, cert
   if (!isKnown(record)) return notChecked(record);
   const { fingerprint } = certificate;
   if (record.value?.fingerprint_sha256 === fingerprint) return undefined;
-  if (record.value?.former?.some((former) => former.fingerprint_sha256 === fingerprint))
+  if (record.value?.previous?.some((previous) => previous.fingerprint_sha256 === fingerprint))
     return warn(reasonOf('certificate_replaced', { holder: who }), { node: agent.nodeId });
   return fail(reasonOf('certificate_unrecorded', { holder: who, fingerprint }));
 }

@@ -5,33 +5,33 @@ import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 
-export function examineStore(store: StoreFacts): Finding[] {
-  return [...examineTrust(store), ...examineUse(store)];
+export function checkStore(store: StoreFacts): Finding[] {
+  return [...checkTrust(store), ...checkUse(store)];
 }
 
-function examineTrust({ controllers }: StoreFacts): Finding[] {
+function checkTrust({ controllers }: StoreFacts): Finding[] {
   const troubles = troublesOf(controllers, (all) =>
     all.map(
       ({ distrust: refusal }) =>
-        refusal && { result: 'fail' as const, message: refusal.message, do: adviceOn(refusal.reason, {}, refusal.details) },
+        refusal && { result: 'fail' as const, message: refusal.message, advice: adviceOn(refusal.reason, {}, refusal.details) },
     ),
   );
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
 }
 
-function examineUse({ access, people, isOwn }: StoreFacts): Finding[] {
+function checkUse({ access, people, isOwn }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
   const full = access.value.isFull ? fail(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined;
   return [
     ...checkFindings('store_space', [full], 1, `${name} accepts writes`),
-    ...examineAccess(name, access.value, isOwn),
-    ...(access.value.isOn ? examinePeople(people) : []),
+    ...checkAccess(name, access.value, isOwn),
+    ...(access.value.isOn ? checkPeople(people) : []),
   ];
 }
 
 /** Only an administrator may list all people. */
-function examinePeople(people: StoreFacts['people']): Finding[] {
+function checkPeople(people: StoreFacts['people']): Finding[] {
   const all = isKnown(people) ? people.value : [];
   const list = all.map(({ user, role }) => `${user} (${role})`).join(', ');
   return checkFindings(
@@ -42,11 +42,11 @@ function examinePeople(people: StoreFacts['people']): Finding[] {
   );
 }
 
-function examineAccess(name: string, access: StoreAccessFacts, isOwn: boolean): Finding[] {
+function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean): Finding[] {
   if (!access.isOn && isOwn) return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
   if (!access.isOn) return checkFindings('store_access', [warn(reasonOf('store_open', { store: name }))], 1, '');
   const limits = storeLimits(access).flatMap(({ id, message, next = '' }) =>
-    checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, do: next }], 1, `known limit: ${message}`),
+    checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }], 1, `known limit: ${message}`),
   );
   return [...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`), ...limits];
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { IngressTable } from '#model/generated.ts';
-import { planCaddy, wantedServer } from './caddy.ts';
+import { planCaddy, desiredServer } from './caddy.ts';
 import { planAgainInMs } from './node.ts';
 import { conditionsOf } from './report.ts';
 import type { AcmeSettings, CaddySnapshot, NodeSnapshot } from './snapshot.ts';
@@ -23,7 +23,7 @@ function serving(change: Partial<CaddySnapshot>): NodeSnapshot {
 }
 
 test('on port 443 only names that a public CA can check get a certificate and a redirect to HTTPS', () => {
-  const { automatic_https: automatic, routes } = wantedServer(table, { listen: secure }, []);
+  const { automatic_https: automatic, routes } = desiredServer(table, { listen: secure }, []);
   assert.deepEqual(automatic, { disable_redirects: true, skip: ['*.shop.com', '10.0.0.1', 'intranet', 'shop.internal'] });
   assert.deepEqual((routes[0] as { match: object[] }).match, [{ protocol: 'http', host: ['shop.com'] }]);
   assert.equal(routes.length, hosts.length + 2);
@@ -32,22 +32,22 @@ test('on port 443 only names that a public CA can check get a certificate and a 
 test('a host that has no certificate yet stays on HTTP, and the node reports it', () => {
   const more = { ...table, routes: table.routes.map((route) => ({ ...route, host: route.host.replace('*.shop', 'www.shop') })) };
   const snapshot = serving({ table: more, listen: secure, certified: new Set(['shop.com']) });
-  const { routes } = wantedServer(more, snapshot.caddy, []);
+  const { routes } = desiredServer(more, snapshot.caddy, []);
   assert.deepEqual((routes[0] as { match: object[] }).match, [{ protocol: 'http', host: ['shop.com'] }]);
-  const told = conditionsOf(snapshot, { actions: [], blocked: [] }).find(({ type }) => type === 'https_pending');
-  assert.equal(told?.message, 'no certificate yet, HTTP only: www.shop.com');
+  const reported = conditionsOf(snapshot, { actions: [], blocked: [] }).find(({ type }) => type === 'https_pending');
+  assert.equal(reported?.message, 'no certificate yet, HTTP only: www.shop.com');
   assert.equal(planAgainInMs(snapshot, []), 5000);
   const all = serving({ table: more, listen: secure, certified: new Set(['shop.com', 'www.shop.com']) });
   assert.deepEqual(conditionsOf(all, { actions: [], blocked: [] }), []);
 });
 
 test('a configured ACME server gets orders for private names too, but never for wildcards and addresses', () => {
-  const { automatic_https: automatic } = wantedServer(table, { listen: secure, acme: privateCa }, []);
+  const { automatic_https: automatic } = desiredServer(table, { listen: secure, acme: privateCa }, []);
   assert.deepEqual(automatic, { disable_redirects: true, skip: ['*.shop.com', '10.0.0.1'] });
 });
 
 test('without port 443 there are no certificates and no redirects', () => {
-  const { automatic_https: automatic, routes } = wantedServer(table, { listen: [':80'], acme: privateCa }, []);
+  const { automatic_https: automatic, routes } = desiredServer(table, { listen: [':80'], acme: privateCa }, []);
   assert.deepEqual(automatic, { disable: true });
   assert.equal(routes.length, hosts.length + 1);
 });

@@ -77,7 +77,7 @@ function redirectTo(hosts: readonly string[]): object {
  * The desired server, with HTTPS if it listens on port 443. `taken`: addresses where another process listens instead of the sidecar;
  * requests to their routes get a 503 response.
  */
-export function wantedServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
+export function desiredServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
   const listen = addressesOf(table, caddy);
   const routes = table.routes.map((route) => ({
     '@id': `photoncloud-${route.id}`,
@@ -99,7 +99,7 @@ export function wantedServer(table: IngressTable, caddy: Serving, taken: readonl
 }
 
 /** The ACME settings of a managed Caddy; undefined: Caddy's defaults. */
-function wantedTls({ acme, mode }: NodeSnapshot['caddy']): object | undefined {
+function desiredTls({ acme, mode }: NodeSnapshot['caddy']): object | undefined {
   if (mode !== 'managed' || !acme) return undefined;
   const { ca_file: roots, directory: ca, email } = acme;
   const issuer = { module: 'acme', ...(ca && { ca }), ...(email && { email }), ...(roots && { trusted_roots_pem_files: [roots] }) };
@@ -126,8 +126,8 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 
 /** The next write that brings Caddy to the desired routes; undefined if it has them. */
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
-  const server = wantedServer(table, caddy, takenOf(mesh));
-  const tls = wantedTls(caddy);
+  const server = desiredServer(table, caddy, takenOf(mesh));
+  const tls = desiredTls(caddy);
   const differs = (path: string, value: unknown): boolean => canonicalJson(at(running, path)) !== canonicalJson(value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls))
     return { path: 'apps', value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) } };

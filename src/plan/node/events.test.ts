@@ -99,7 +99,7 @@ test('a failure is reported with its code, unless it may pass within seconds', (
 });
 
 /** Events for the changes between two snapshots. */
-function told(before: LastPass | undefined, snapshot: NodeSnapshot): { notes: string[]; lastPass: LastPass; all: EventNote[] } {
+function reported(before: LastPass | undefined, snapshot: NodeSnapshot): { notes: string[]; lastPass: LastPass; all: EventNote[] } {
   const work = localInstancesOf(snapshot);
   const printed = '1\n2\n3\n\n4\r\n5\n\u001b[31mred\u001b[0m\n';
   const crashes = newCrashes(before, work).flatMap((one) => crashNote(one, snapshot, printed));
@@ -108,22 +108,22 @@ function told(before: LastPass | undefined, snapshot: NodeSnapshot): { notes: st
 }
 
 test('an agent that starts reports once what it adopted', () => {
-  const waiting = told(undefined, nodeState({ trustLevel: 'waiting' }));
+  const waiting = reported(undefined, nodeState({ trustLevel: 'waiting' }));
   assert.deepEqual(waiting.notes, []);
-  const first = told(waiting.lastPass, running(assignment('web-0'), assignment('web-1')));
+  const first = reported(waiting.lastPass, running(assignment('web-0'), assignment('web-1')));
   assert.deepEqual(first.notes, ['node/n agent_started']);
   assert.deepEqual(first.all[0]?.details, { adopted: 2 });
-  assert.deepEqual(told(first.lastPass, later(running(assignment('web-0')), 1000)).notes, []);
+  assert.deepEqual(reported(first.lastPass, later(running(assignment('web-0')), 1000)).notes, []);
 });
 
 test('the loss and the return of the store are reported once each', () => {
-  const first = told(undefined, nodeState());
-  const frozen = told(first.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
+  const first = reported(undefined, nodeState());
+  const frozen = reported(first.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
   assert.deepEqual(frozen.notes, ['node/n store_lost']);
   assert.deepEqual(frozen.all[0]?.details, { problem: 'it does not answer' });
-  const still = told(frozen.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
+  const still = reported(frozen.lastPass, nodeState({ trustLevel: 'frozen', distrustReason: 'it does not answer' }));
   assert.deepEqual(still.notes, []);
-  assert.deepEqual(told(still.lastPass, nodeState()).notes, ['node/n store_back']);
+  assert.deepEqual(reported(still.lastPass, nodeState()).notes, ['node/n store_back']);
 });
 
 test('each crash is reported with the time of the next start', () => {
@@ -139,9 +139,9 @@ test('each crash is reported with the time of the next start', () => {
       },
       0,
     );
-  const first = told(undefined, running(one));
+  const first = reported(undefined, running(one));
   const snapshot = crashed(5);
-  const down = told(first.lastPass, snapshot);
+  const down = reported(first.lastPass, snapshot);
   assert.deepEqual(down.notes, ['instance/web-0 crashed']);
   const retryAt = snapshot.memory.get('web/web-0')?.crash?.retryAt ?? 0;
   assert.deepEqual(down.all[0]?.details, {
@@ -150,9 +150,9 @@ test('each crash is reported with the time of the next start', () => {
     retry_at: timestamp(snapshot.nowMs + retryAt - snapshot.monotonicMs),
     output: '2 | 3 | 4 | 5 | red',
   });
-  assert.deepEqual(told(down.lastPass, snapshot).notes, [], 'seen again, it is the same crash');
-  assert.deepEqual(told(down.lastPass, crashed(9)).notes, ['instance/web-0 crashed']);
-  assert.deepEqual(told(first.lastPass, crashed(7, { oomKilled: true })).notes, ['instance/web-0 out_of_memory']);
+  assert.deepEqual(reported(down.lastPass, snapshot).notes, [], 'seen again, it is the same crash');
+  assert.deepEqual(reported(down.lastPass, crashed(9)).notes, ['instance/web-0 crashed']);
+  assert.deepEqual(reported(first.lastPass, crashed(7, { oomKilled: true })).notes, ['instance/web-0 out_of_memory']);
 });
 
 test('a failed pre_stop is reported once, a successful one is not', () => {
@@ -164,13 +164,13 @@ test('a failed pre_stop is reported once, a successful one is not', () => {
       ['web/web-1', { unit: 'u1', over }],
     ]),
   });
-  const under = told(told(undefined, state).lastPass, calls(false));
+  const under = reported(reported(undefined, state).lastPass, calls(false));
   assert.deepEqual(under.notes, []);
-  const over = told(under.lastPass, calls(true));
+  const over = reported(under.lastPass, calls(true));
   assert.deepEqual(over.notes, ['instance/web-0 pre_stop_failed']);
   assert.deepEqual(over.all[0]?.details, { problem: 'POST /bye: it answered 500' });
-  assert.deepEqual(told(over.lastPass, calls(true)).notes, []);
-  assert.deepEqual(told(undefined, calls(true)).notes, ['node/n agent_started'], 'the previous agent has reported it');
+  assert.deepEqual(reported(over.lastPass, calls(true)).notes, []);
+  assert.deepEqual(reported(undefined, calls(true)).notes, ['node/n agent_started'], 'the previous agent has reported it');
 });
 
 test("each reported change of an instance's state is an event", () => {

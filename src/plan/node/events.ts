@@ -172,10 +172,10 @@ export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance
 
 const own: ReadonlySet<string> = new Set(agentConditions);
 
-type Told = Pick<NodeReport, 'conditions' | 'moved'>;
+type Reported = Pick<NodeReport, 'conditions' | 'moved'>;
 
 /** Events of a node whose agent has reported something new. */
-export function eventsOfNode(nodeId: string, before: Told, after: Told): EventNote[] {
+export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
   // A failed certificate request has its own event; see `eventsOfOutcome`.
   const conditions = conditionEvents(

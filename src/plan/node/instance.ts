@@ -15,7 +15,7 @@ import { hookStep } from './health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './job.ts';
 import { livenessDueMs } from './health/restart-unready.ts';
 import { frozen } from './outage.ts';
-import { containerNetworkOf, controlAddress, driverOf, meshWanted, portOf } from './service-addresses.ts';
+import { containerNetworkOf, controlAddress, driverOf, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
 import { userOf } from './process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
@@ -58,7 +58,7 @@ function drained(work: LocalInstance, monotonicMs: number): boolean {
 
 /** Phase of an instance. `gone` only if it is certain that nothing of it is left. */
 export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
-  if (!isLeaving(work)) return work.outage === 'none' ? 'wanted' : phaseInOutage(work, monotonicMs);
+  if (!isLeaving(work)) return work.outage === 'none' ? 'desired' : phaseInOutage(work, monotonicMs);
   if (!work.unit.known) return 'unknown';
   const { value: unit } = work.unit;
   // A managed instance is gone without its unit. For an app that the agent does not run, the drain must end first.
@@ -70,7 +70,7 @@ export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
 function phaseInOutage(work: LocalInstance, monotonicMs: number): Phase {
   if (!work.unit.known) return 'unknown';
   if (work.unit.value?.state !== 'running') return 'halted';
-  if (work.outage === 'stay') return 'wanted';
+  if (work.outage === 'stay') return 'desired';
   return drained(work, monotonicMs) ? 'halting' : 'draining';
 }
 
@@ -106,17 +106,17 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
   }
   const at: Position = { snapshot, work, driver, unit: work.unit.value, blocked };
   switch (phaseOf(work, snapshot.monotonicMs)) {
-    case 'wanted':
+    case 'desired':
       return stepsTowardsRunning(at);
     case 'stopping':
       if (snapshot.trustLevel === 'trusted') return stepsTowardsGone(at);
-      return work.outage === 'stop' ? stepsTowardsStop(at, sentenceOf(storeAway(work))) : blocked(frozen(snapshot));
+      return work.outage === 'stop' ? stepsTowardsStop(at, sentenceOf(storeOutage(work))) : blocked(frozen(snapshot));
     case 'draining':
       return blocked(reasonOf('draining'), dueInMs(work, snapshot.monotonicMs));
     case 'halting':
-      return stepsTowardsStop(at, sentenceOf(storeAway(work)));
+      return stepsTowardsStop(at, sentenceOf(storeOutage(work)));
     case 'halted':
-      return blocked(storeAway(work));
+      return blocked(storeOutage(work));
     case 'gone':
     case 'unknown':
       return { actions: [], blocked: [] };
@@ -131,8 +131,8 @@ interface Position {
   blocked: (reason: Reason, retryInMs?: number) => Steps;
 }
 
-function storeAway({ assignment }: LocalInstance): Reason {
-  return reasonOf('store_away', { after_s: assignment.stop_after_s ?? 0 });
+function storeOutage({ assignment }: LocalInstance): Reason {
+  return reasonOf('store_outage', { after_s: assignment.stop_after_s ?? 0 });
 }
 
 function about(at: Position): { key: string; service: string; instance: string; driver: Driver } {
@@ -193,7 +193,7 @@ const takenAfterMs = 10_000;
 function takenControl(snapshot: NodeSnapshot, assignment: Assignment): Reason<'port_taken'> | undefined {
   const { monotonicMs, mesh, trustLevel } = snapshot;
   const control = controlAddress(snapshot, assignment.service);
-  if (control === undefined || assignment.job || trustLevel !== 'trusted' || !meshWanted(snapshot, assignment)) return undefined;
+  if (control === undefined || assignment.job || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment)) return undefined;
   if (!mesh.served.get(assignment.service)?.taken.includes(control)) return undefined;
   if (monotonicMs - (mesh.pendingSinceMs ?? monotonicMs) < takenAfterMs) return undefined;
   return reasonOf('port_taken', { address: control, port: portOf(control) });
@@ -218,7 +218,7 @@ function startGate(at: Position): Reason | undefined {
   const { driver, snapshot, work } = at;
   const network = driver === 'docker' ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
-  if (!meshWanted(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
+  if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
   const certificate = snapshot.mesh.certificates.get(service);
   if (!certificate || certificate.state === 'expired') return reasonOf('certificate_pending', { service });
@@ -269,8 +269,8 @@ function stepsTowardsStop(at: Position, reason: string): Steps {
   const { snapshot, work, unit, blocked } = at;
   if (unit?.state !== 'running') return { actions: [], blocked: [] };
   const hook = hookStep(snapshot, work, unit);
-  if (hook.do === 'wait') return blocked(reasonOf('pre_stop', { path: work.assignment.pre_stop?.path ?? '/' }));
-  if (hook.do === 'nothing') return { actions: [stopUnit(at, unit, reason)], blocked: [] };
+  if (hook.action === 'wait') return blocked(reasonOf('pre_stop', { path: work.assignment.pre_stop?.path ?? '/' }));
+  if (hook.action === 'nothing') return { actions: [stopUnit(at, unit, reason)], blocked: [] };
   return { actions: [{ ...about(at), kind: 'pre_stop', unit: hook.unit, target: hook.target, reason }], blocked: [] };
 }
 
@@ -291,7 +291,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   const port = isContainer ? app?.container_port : app?.port;
   // An image may use PORT for another of its ports.
   const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
-  const control = meshWanted(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
+  const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
     ...(app && driverOf(assignment) === 'process' && listens(assignment) ? { HOST: app.addr } : {}),
@@ -344,7 +344,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(network && { network: network.name }),
     ...(network && memory.address !== undefined && { address: memory.address }),
     // The sidecar answers only services that it knows.
-    ...(network?.bridge !== undefined && meshWanted(snapshot, assignment) && dnsOf(snapshot, run)),
+    ...(network?.bridge !== undefined && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
     ...(resources?.cpu_millicores !== undefined && { cpuMillicores: resources.cpu_millicores }),
     ...(resources?.memory_bytes !== undefined && { memoryBytes: resources.memory_bytes }),
     stopSignal: run.stop_signal,

@@ -8,7 +8,7 @@ import { timestamp } from '#model/time.ts';
 import { needsOtherAddress } from './containers/address.ts';
 import { exitReason } from './health/health.ts';
 import { frozen } from './outage.ts';
-import { meshWanted } from './service-addresses.ts';
+import { needsMesh } from './service-addresses.ts';
 import type { NodeSnapshot, TaskEnd } from './snapshot.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 
@@ -77,7 +77,7 @@ export function begunAfter(before: readonly string[], work: readonly LocalInstan
 export function taskGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.job) return undefined;
   if (snapshot.trustLevel !== 'trusted') return frozen(snapshot);
-  if (!meshWanted(snapshot, assignment) || snapshot.mesh.served.has(assignment.service)) return undefined;
+  if (!needsMesh(snapshot, assignment) || snapshot.mesh.served.has(assignment.service)) return undefined;
   return reasonOf('sidecar_pending');
 }
 

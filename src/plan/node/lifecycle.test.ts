@@ -64,13 +64,13 @@ test('a restart for liveness is reported as such, waits like a crash, and counts
     return verdictOf(snapshot, planNode(snapshot), work, record('a'));
   };
   const why = reasonOf('restarting', { after_s: 60, problem: 'GET / answered 503' });
-  const told = { state: 'unhealthy', ...reasonFields(why) };
-  assert.deepEqual(verdict(now), told);
+  const reported = { state: 'unhealthy', ...reasonFields(why) };
+  assert.deepEqual(verdict(now), reported);
   const [stop] = planNode(now).actions;
   assert.equal(stop?.reason, sentenceOf(why));
   assert.ok(stop);
   now = look(applied(now, stop));
-  assert.deepEqual(verdict(now), told);
+  assert.deepEqual(verdict(now), reported);
   assert.deepEqual(kinds(now), []);
   assert.equal(now.memory.get('web/a')?.crash?.failures, 1);
   assert.ok((planAgainInMs(now, localInstancesOf(now)) ?? 0) >= crashBackoff.firstMs / 2);
@@ -125,7 +125,7 @@ test('after stop_after_s without the store an instance is drained and stopped; i
   for (const s of [81, 500, 5000]) {
     now = look({ ...now, ...storeOutage(s) });
     assert.deepEqual(kinds(now), []);
-    assert.equal(planNode(now).blocked[0]?.reason, 'store_away');
+    assert.equal(planNode(now).blocked[0]?.reason, 'store_outage');
   }
   now = look({ ...now, trustLevel: 'trusted', storeOutage: { forMs: 0, triedForMs: 0 } });
   const [start] = planNode(now).actions;
@@ -133,7 +133,7 @@ test('after stop_after_s without the store an instance is drained and stopped; i
   assert.equal(now.memory.get('web/a')?.crash, undefined, 'it is no crash');
   const [work] = localInstancesOf(now);
   assert.ok(work);
-  assert.equal(verdictOf(now, planNode(now), work, record('a')).reason_code, 'store_away');
+  assert.equal(verdictOf(now, planNode(now), work, record('a')).reason_code, 'store_outage');
   assert.ok(start);
   now = later(applied(now, start), 1000);
   assert.equal(now.memory.get('web/a')?.drainingSinceMs, undefined);
@@ -193,7 +193,7 @@ test('an instance without stop_after_s is never stopped, however long the store 
 
 // ---------------------------------------------------------------- pre_stop
 
-const told = assignment('a', { ...none, desired: 'draining', drain_s: 0, pre_stop: { path: '/bye', timeout_s: 7 } });
+const reported = assignment('a', { ...none, desired: 'draining', drain_s: 0, pre_stop: { path: '/bye', timeout_s: 7 } });
 
 /** An instance whose drain has just ended. */
 function drainedNow(one: Assignment, change: Partial<NodeSnapshot> = {}): NodeSnapshot {
@@ -202,10 +202,10 @@ function drainedNow(one: Assignment, change: Partial<NodeSnapshot> = {}): NodeSn
 }
 
 test('an app gets one pre_stop call per run; after any result of the call the agent stops the app', () => {
-  const now = drainedNow(told);
+  const now = drainedNow(reported);
   const [call, ...more] = planNode(now).actions;
   assert.ok(call?.kind === 'pre_stop');
-  assert.deepEqual(call.target, { addr: '127.0.0.11', port: told.app?.port, path: '/bye', timeoutMs: 7000 });
+  assert.deepEqual(call.target, { addr: '127.0.0.11', port: reported.app?.port, path: '/bye', timeoutMs: 7000 });
   assert.deepEqual(more, [], 'the stop waits');
   const under = { ...now, hooks: new Map([['web/a', { unit: call.unit, over: false }]]) };
   assert.deepEqual(kinds(under), []);
@@ -218,19 +218,19 @@ test('an app gets one pre_stop call per run; after any result of the call the ag
     state: 'draining',
     ...reasonFields(reasonOf('pre_stop_failed', { problem: 'POST /bye: it answered 500' })),
   });
-  const former = { ...now, hooks: new Map([['web/a', { unit: 'u-a@0', over: true }]]) };
-  assert.deepEqual(kinds(former), ['pre_stop']);
+  const previous = { ...now, hooks: new Map([['web/a', { unit: 'u-a@0', over: true }]]) };
+  assert.deepEqual(kinds(previous), ['pre_stop']);
 });
 
 test('every removal of a running app calls pre_stop: a deleted record, another revision, a long outage', () => {
-  const wanted: Assignment = { ...told, desired: 'running' };
-  const leaving = look({ ...running(wanted), assignments: [], leaving: [wanted] });
+  const desired: Assignment = { ...reported, desired: 'running' };
+  const leaving = look({ ...running(desired), assignments: [], leaving: [desired] });
   assert.deepEqual(kinds(look({ ...leaving, monotonicMs: leaving.monotonicMs + 3000 })), ['pre_stop']);
-  const outdated = look({ ...running(wanted), assignments: [{ ...wanted, revision: 'f'.repeat(16) }] });
+  const outdated = look({ ...running(desired), assignments: [{ ...desired, revision: 'f'.repeat(16) }] });
   assert.deepEqual(kinds(outdated), ['pre_stop']);
-  const outage = drainedNow({ ...wanted, stop_after_s: 60 }, storeOutage(100));
+  const outage = drainedNow({ ...desired, stop_after_s: 60 }, storeOutage(100));
   assert.deepEqual(kinds(outage), ['pre_stop']);
-  const ended = drainedNow(told, { engines: { docker: { known: true, value: [unit('a', { state: 'exited' })] }, process: undefined } });
+  const ended = drainedNow(reported, { engines: { docker: { known: true, value: [unit('a', { state: 'exited' })] }, process: undefined } });
   assert.deepEqual(kinds(ended), ['remove_unit']);
   const restarted = look(probed({ ...live, pre_stop: { path: '/bye' } }, { sinceMs: 0 }, { monotonicMs: 70_000 }));
   assert.deepEqual(kinds(restarted), ['stop_unit'], 'one that does not answer is not asked');

@@ -23,7 +23,7 @@ export interface LocalInstance {
 }
 
 /** halting, halted: the agent stops it, or has stopped it, until the store is reachable again. */
-export type Phase = 'wanted' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
+export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
 
 function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit | undefined> {
   const driver = driverOf(assignment);

@@ -14,7 +14,7 @@ import type { Blocked } from '#plan/shared/plan.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { drainEndsAt, phaseOf } from './instance.ts';
 import { listens } from './job.ts';
-import { controlAddress, driverOf, hostPort, ipv6NetworkOf, localAddress, meshWanted, networkOf, portOf } from './service-addresses.ts';
+import { controlAddress, driverOf, hostPort, ipv6NetworkOf, localAddress, needsMesh, networkOf, portOf } from './service-addresses.ts';
 import { isReplaceDue, whyReplaced } from './certificates/replacement.ts';
 import { hasBundle } from './certificates/trust-bundle.ts';
 import { type CertificateView, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, type ProcessView } from './snapshot.ts';
@@ -31,7 +31,7 @@ interface MeshWork {
 function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, MeshWork[]> {
   const services = new Map<string, MeshWork[]>();
   for (const one of work) {
-    if (!meshWanted(snapshot, one.assignment) || phaseOf(one, snapshot.monotonicMs) === 'gone') continue;
+    if (!needsMesh(snapshot, one.assignment) || phaseOf(one, snapshot.monotonicMs) === 'gone') continue;
     const { service } = one.assignment;
     const list = services.get(service) ?? [];
     list.push({ work: one, draining: isEnding(one) });
@@ -150,8 +150,8 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
   if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !snapshot.engines.docker?.known) return steps;
   const docker = work.filter((one) => driverOf(one.assignment) === 'docker');
-  const wanted = new Set<string>();
-  for (const one of docker) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') wanted.add(one.assignment.service);
+  const desired = new Set<string>();
+  for (const one of docker) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
   const staying = docker.filter((one) => !isLeaving(one)).map((one) => one.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   for (const service of new Set(staying.map((one) => one.service))) {
@@ -163,7 +163,7 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const { service, name } = network;
-    if (wanted.has(service) || broken.has(service)) continue;
+    if (desired.has(service) || broken.has(service)) continue;
     // Remove the sidecar's ports on the gateway first.
     if (snapshot.mesh.files.get(service)?.includes(`"${network.gateway}:`)) continue;
     steps.actions.push({
@@ -187,9 +187,9 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
   }
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   const unknown = new Set(work.filter((one) => phaseOf(one, snapshot.monotonicMs) === 'unknown').map((one) => one.assignment.service));
-  const { files, certificates, formerCertificates, keptCertificates } = snapshot.mesh;
-  // An incomplete certificate is listed only in `formerCertificates`, but its key is on disk and must be removed too.
-  for (const service of [...new Set([...files.keys(), ...certificates.keys(), ...formerCertificates.keys()])].sort()) {
+  const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
+  // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.
+  for (const service of [...new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()])].sort()) {
     if (services.has(service) || broken.has(service) || unknown.has(service) || snapshot.trustLevel !== 'trusted') continue;
     const certificate = certificates.get(service);
     const isGood = certificate?.state === 'good' && !certificate.revoked;
@@ -232,17 +232,17 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   const onDisk = mesh.files.get(service);
   // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
   const ours = snapshot.trustLevel === 'trusted' || list.some(({ work }) => work.outage === 'stop');
-  const wanted = ours ? configText(snapshot, service, list) : onDisk;
-  if (wanted === undefined) {
+  const desired = ours ? configText(snapshot, service, list) : onDisk;
+  if (desired === undefined) {
     if (onDisk === undefined) blocked.push({ key, ...explain('network_pending', { service }) });
     return actions;
   }
-  if (wanted !== onDisk) {
+  if (desired !== onDisk) {
     actions.unshift({
       kind: 'write_mesh_config',
       key,
       service,
-      content: wanted,
+      content: desired,
       reason: onDisk === undefined ? 'the service has no configuration yet' : 'the configuration has changed',
     });
     return actions;
@@ -255,9 +255,9 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
     const reason = served ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}` : 'the sidecar does not serve it yet';
     actions.push({ kind: 'reload_sidecar', key, service, reason });
   }
-  const former = mesh.formerCertificates.get(service) ?? [];
-  if (former.length > 0 && certificate && served?.fingerprintSha256 === certificate.fingerprint) {
-    actions.push({ kind: 'prune_certificates', key, service, directories: [...former], reason: 'the sidecar uses a newer one' });
+  const previous = mesh.previousCertificates.get(service) ?? [];
+  if (previous.length > 0 && certificate && served?.fingerprintSha256 === certificate.fingerprint) {
+    actions.push({ kind: 'prune_certificates', key, service, directories: [...previous], reason: 'the sidecar uses a newer one' });
   }
   return actions;
 }
@@ -276,10 +276,10 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
     steps.blocked.push({ key: 'process/mesh-agent', ...explain('processes_unknown', { problem: mesh.processes.reason }) });
     return steps;
   }
-  const wanted = new Map([...mesh.files.keys()].sort().map((service) => [meshProcessOf(mesh.isolation, service), service]));
+  const desired = new Map([...mesh.files.keys()].sort().map((service) => [meshProcessOf(mesh.isolation, service), service]));
   // The node's sidecar always runs, because it takes longer to start than a container.
-  if (mesh.isolation === 'node') wanted.set(meshProcessOf('node', ''), '');
-  for (const [process, service] of wanted) {
+  if (mesh.isolation === 'node') desired.set(meshProcessOf('node', ''), '');
+  for (const [process, service] of desired) {
     const view = mesh.processes.value.get(process);
     const key = `process/${process}`;
     const replaces = view?.state === 'running';
@@ -302,7 +302,7 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
   }
   if (snapshot.trustLevel !== 'trusted') return steps;
   for (const [process, view] of [...mesh.processes.value].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    if (wanted.has(process) || view.state === 'absent') continue;
+    if (desired.has(process) || view.state === 'absent') continue;
     steps.actions.push({ kind: 'stop_sidecar', key: `process/${process}`, process, reason: 'no service needs it' });
   }
   return steps;

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reasonOf } from '#model/reasons.ts';
 import type { Assignment, Run } from '#model/generated.ts';
-import { wantedServer } from './caddy.ts';
+import { desiredServer } from './caddy.ts';
 import { planAgainInMs, planNode } from './node.ts';
 import {
   type InstanceMemory,
@@ -32,24 +32,24 @@ const reasons = (snapshot: NodeSnapshot): string[] => planNode(snapshot).blocked
 const memoryOf = (id: string, memory: InstanceMemory): NodeSnapshot['memory'] => new Map([[`web/${id}`, memory]]);
 
 describe('the next safe steps of an instance', () => {
-  const wanted = [assignment('a', { mesh: none })];
+  const assigned = [assignment('a', { mesh: none })];
   const leaving = [assignment('a', { mesh: none, desired: 'draining', drain_s: 20 })];
   const meshed = [assignment('a', { desired: 'draining', drain_s: 20 })];
   const here = { networks: { known: true, value: [network()] } } as const;
   const drainingFor = (ms: number, inbound?: number): NodeSnapshot['memory'] =>
     memoryOf('a', { drainingSinceMs: 1_000_000 - ms, ...(inbound !== undefined && { inbound }) });
   const table: [string, Partial<NodeSnapshot>, string[]][] = [
-    ['no network yet', { assignments: wanted }, ['ensure_image']],
-    ['no unit yet', { ...here, assignments: wanted }, ['ensure_image', 'create_unit', 'start_unit']],
-    ['the image is present', { ...here, assignments: wanted, images: new Set(['app:1']) }, ['create_unit', 'start_unit']],
-    ['created', { ...here, assignments: wanted, engines: docker(unit('a', { state: 'created' })) }, ['start_unit']],
-    ['running', { ...here, assignments: wanted, engines: docker(unit('a')) }, []],
-    ['exited', { ...here, assignments: wanted, engines: docker(unit('a', { state: 'exited' })) }, ['start_unit']],
+    ['no network yet', { assignments: assigned }, ['ensure_image']],
+    ['no unit yet', { ...here, assignments: assigned }, ['ensure_image', 'create_unit', 'start_unit']],
+    ['the image is present', { ...here, assignments: assigned, images: new Set(['app:1']) }, ['create_unit', 'start_unit']],
+    ['created', { ...here, assignments: assigned, engines: docker(unit('a', { state: 'created' })) }, ['start_unit']],
+    ['running', { ...here, assignments: assigned, engines: docker(unit('a')) }, []],
+    ['exited', { ...here, assignments: assigned, engines: docker(unit('a', { state: 'exited' })) }, ['start_unit']],
     [
       'crashed just now',
       {
         ...here,
-        assignments: wanted,
+        assignments: assigned,
         engines: docker(unit('a', { state: 'exited' })),
         memory: memoryOf('a', { crash: { failures: 1, failedAt: 999_000, retryAt: 1_000_001, unit: 'x', reason: reasonOf('exited') } }),
       },
@@ -57,12 +57,12 @@ describe('the next safe steps of an instance', () => {
     ],
     [
       'another revision',
-      { ...here, assignments: wanted, engines: docker(unit('a', { labels: { ...unit('a').labels, revision: 'f'.repeat(16) } })) },
+      { ...here, assignments: assigned, engines: docker(unit('a', { labels: { ...unit('a').labels, revision: 'f'.repeat(16) } })) },
       ['stop_unit', 'remove_unit'],
     ],
     [
       'the engine is unknown',
-      { ...here, assignments: wanted, engines: { docker: { known: false, reason: 'no' }, process: undefined } },
+      { ...here, assignments: assigned, engines: { docker: { known: false, reason: 'no' }, process: undefined } },
       [],
     ],
     ['draining, just noticed', { ...here, assignments: leaving, engines: docker(unit('a')), memory: drainingFor(0) }, []],
@@ -90,28 +90,28 @@ describe('the next safe steps of an instance', () => {
     ['its record is broken', { ...here, engines: docker(unit('a')), broken: new Set(['web/a']), memory: drainingFor(90_000) }, []],
     [
       'its record is broken and it crashed',
-      { ...here, leaving: wanted, engines: docker(unit('a', { state: 'exited' })), broken: new Set(['web/a']) },
+      { ...here, leaving: assigned, engines: docker(unit('a', { state: 'exited' })), broken: new Set(['web/a']) },
       ['start_unit'],
     ],
     [
       'frozen, crashed',
-      { ...here, trustLevel: 'frozen', assignments: wanted, engines: docker(unit('a', { state: 'exited' })) },
+      { ...here, trustLevel: 'frozen', assignments: assigned, engines: docker(unit('a', { state: 'exited' })) },
       ['start_unit'],
     ],
-    ['frozen, absent', { ...here, trustLevel: 'frozen', assignments: wanted }, []],
+    ['frozen, absent', { ...here, trustLevel: 'frozen', assignments: assigned }, []],
     [
       'frozen, drained',
       { ...here, trustLevel: 'frozen', assignments: leaving, engines: docker(unit('a')), memory: drainingFor(90_000) },
       [],
     ],
     ['frozen, not assigned', { ...here, trustLevel: 'frozen', engines: docker(unit('a')), memory: drainingFor(90_000) }, []],
-    ['waiting, crashed', { ...here, trustLevel: 'waiting', assignments: wanted, engines: docker(unit('a', { state: 'exited' })) }, []],
-    ['an action is running', { ...here, assignments: wanted, busy: new Set(['instance/web/a']) }, []],
+    ['waiting, crashed', { ...here, trustLevel: 'waiting', assignments: assigned, engines: docker(unit('a', { state: 'exited' })) }, []],
+    ['an action is running', { ...here, assignments: assigned, busy: new Set(['instance/web/a']) }, []],
     [
       'failed just now',
       {
         ...here,
-        assignments: wanted,
+        assignments: assigned,
         waits: new Map([['instance/web/a', { remainingMs: 5, code: 'port_taken', message: 'm', failures: 1 }]]),
       },
       [],
@@ -120,7 +120,7 @@ describe('the next safe steps of an instance', () => {
       `${state}, and its unit is broken`,
       {
         ...here,
-        assignments: wanted,
+        assignments: assigned,
         engines: docker(unit('a', { state })),
         waits: new Map([['instance/web/a', { remainingMs: 5, code: 'unit_broken', message: 'm', failures: 4 }]]),
       },
@@ -157,9 +157,9 @@ describe('the next safe steps of an instance', () => {
       [],
     ],
   ];
-  for (const [name, change, wantedSteps] of table) {
+  for (const [name, change, desiredSteps] of table) {
     test(name, () => {
-      assert.deepEqual(steps(nodeState(change)), wantedSteps, name);
+      assert.deepEqual(steps(nodeState(change)), desiredSteps, name);
     });
   }
 });
@@ -270,17 +270,17 @@ test('the sidecar of a tcp service gets the end of a drain once, despite clock d
   const write = written(begun);
   assert.ok(write);
   assert.match(write.content, until(begun.nowMs + 20_000));
-  const told = applied(begun, write);
-  for (const driftMs of [-50, 7, 3000]) assert.equal(written(later({ ...told, nowMs: told.nowMs + driftMs }, 1000)), undefined);
+  const reported = applied(begun, write);
+  for (const driftMs of [-50, 7, 3000]) assert.equal(written(later({ ...reported, nowMs: reported.nowMs + driftMs }, 1000)), undefined);
   // The drain starts again, with a new end time.
-  const restarted = later({ ...told, memory: new Map() }, 5000);
+  const restarted = later({ ...reported, memory: new Map() }, 5000);
   assert.match(written(restarted)?.content ?? '', until(begun.nowMs + 25_000));
   assert.doesNotMatch(written(drain('http'))?.content ?? 'drain_until', /drain_until/);
 });
 
 test('a key that never got a certificate is removed with its service', () => {
   const base = nodeState();
-  const snapshot = nodeState({ mesh: { ...base.mesh, formerCertificates: new Map([['web', ['f1']]]) } });
+  const snapshot = nodeState({ mesh: { ...base.mesh, previousCertificates: new Map([['web', ['f1']]]) } });
   assert.deepEqual(
     planNode(snapshot).actions.flatMap(({ kind, key }) => (key === 'mesh/web' ? [kind] : [])),
     ['remove_mesh_config'],
@@ -354,7 +354,7 @@ test('a mesh-only assignment gets a configuration with upstreams, and no unit', 
 
 test('routes keep the order of the table, the catch-all is last, and a prefix ends at a slash', () => {
   const route = { id: 'r', host: 'a.example', path: '/v1', service: 'web', upstream_addr: '127.0.0.1:1', created_revision: 1 };
-  const server = wantedServer({ revision: 3, listen: [], routes: [route, { ...route, id: 's', path: '/' }] }, { listen: [':8080'] }, []);
+  const server = desiredServer({ revision: 3, listen: [], routes: [route, { ...route, id: 's', path: '/' }] }, { listen: [':8080'] }, []);
   const text = JSON.stringify(server);
   assert.match(text, /"path":\["\/v1","\/v1\/\*"\]/);
   assert.equal(server.routes.length, 3);
@@ -382,7 +382,7 @@ test("if another process uses an app's control port, the app is recreated, unles
 
 test('a route whose port another process uses answers 503, and never reaches that process', () => {
   const route = { id: 'r', host: 'a.example', path: '/', service: 'web', upstream_addr: '127.0.0.1:20005', created_revision: 1 };
-  const { routes } = wantedServer({ revision: 3, listen: [], routes: [route] }, { listen: [':8080'] }, ['127.0.0.1:20005']);
+  const { routes } = desiredServer({ revision: 3, listen: [], routes: [route] }, { listen: [':8080'] }, ['127.0.0.1:20005']);
   assert.match(JSON.stringify(routes[0]), /a\.example.*"status_code":503/);
   assert.doesNotMatch(JSON.stringify(routes), /20005/);
 });
@@ -549,11 +549,11 @@ test('law: a running instance that is assigned is never stopped', () => {
     fc.property(anyState, (state) => {
       for (const action of planNode(state).actions) {
         if (action.kind !== 'stop_unit') continue;
-        const wanted = state.assignments.find((one) => one.instance_id === action.instance && one.service === action.service);
+        const assigned = state.assignments.find((one) => one.instance_id === action.instance && one.service === action.service);
         const engineOf = state.engines[action.driver];
         const found = engineOf?.known ? engineOf.value.find((one) => one.id === action.unit) : undefined;
-        const sameDriver = (wanted?.run?.driver ?? 'docker') === action.driver && wanted?.managed === true;
-        if (wanted?.desired === 'running' && sameDriver) assert.notEqual(found?.labels.revision, wanted.revision);
+        const sameDriver = (assigned?.run?.driver ?? 'docker') === action.driver && assigned?.managed === true;
+        if (assigned?.desired === 'running' && sameDriver) assert.notEqual(found?.labels.revision, assigned.revision);
       }
     }),
     { numRuns: 300 },
@@ -573,11 +573,11 @@ test('law: repeated plans become empty after a limited number of passes, with ex
       assert.deepEqual(actions, []);
       for (const driver of ['docker', 'process'] as const) {
         const found = state.engines[driver];
-        const wanted = start.assignments.filter(
+        const assigned = start.assignments.filter(
           (one) => one.managed && one.desired === 'running' && (one.run?.driver ?? 'docker') === driver,
         );
         const there = (found?.known ? found.value : []).filter((one) => !start.broken.has(`${one.labels.service}/${one.labels.instance}`));
-        assert.deepEqual(there.map((one) => `${one.labels.service}/${one.labels.instance}`).sort(), wanted.map(byName).sort());
+        assert.deepEqual(there.map((one) => `${one.labels.service}/${one.labels.instance}`).sort(), assigned.map(byName).sort());
         assert.ok(there.every((one) => one.state === 'running'));
       }
     }),

@@ -7,7 +7,7 @@ import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { firstProbeState } from './health/health.ts';
 import { planAgainInMs, planNode } from './node.ts';
-import { conditionsOf, formerReport, instanceAfter, instanceReport, nodeReport, verdictOf } from './report.ts';
+import { conditionsOf, previousReport, instanceAfter, instanceReport, nodeReport, verdictOf } from './report.ts';
 import { assignment, network, nodeState, shortestDay, unit } from './testing/fixtures.ts';
 import { isSlow } from '#plan/shared/observed-instance.ts';
 import type { NodeSnapshot, ProbeState, ServedView } from './snapshot.ts';
@@ -272,16 +272,16 @@ test('a draining task with an unresponsive engine is gone only if it never start
   assert.equal(verdict(ending, record('starting'))[0], 'gone');
   assert.equal(verdict({ ...ending, begun: new Set(['web/a']) }, record('starting'))[0], 'draining');
   assert.equal(verdict(ending, record('starting', { container_id: 'u-a' }))[0], 'draining');
-  assert.equal(verdict(at({ assignments: [{ ...plain, job }], ...silent }), record('starting'))[0], 'starting', 'it is still wanted');
+  assert.equal(verdict(at({ assignments: [{ ...plain, job }], ...silent }), record('starting'))[0], 'starting', 'it is still desired');
 });
 
 test('a reason that another version of the agent wrote is kept until another reason applies', () => {
   const engines = { docker: { known: false, reason: 'no' }, process: undefined } as const;
-  const former = [
+  const previous = [
     { reason: 'port_taken: 10.0.0.1:80 is held by another process' },
     { reason: 'port_lost: port 80 is gone', reason_code: 'port_lost', reason_details: { port: 80 } },
   ];
-  for (const reason of former) {
+  for (const reason of previous) {
     const before = record('unhealthy', reason);
     const [snapshot, probed] = [at({ engines }), at({}, probe({ ready: true }))];
     const after = (now: NodeSnapshot): ServiceInstance => {
@@ -300,11 +300,11 @@ test('law: states only move forward, except ready and unhealthy', () => {
   const states = fc.constantFrom<State>('starting', 'ready', 'unhealthy', 'draining', 'gone');
   const desired = fc.constantFrom('running' as const, 'draining' as const, 'stopped' as const);
   fc.assert(
-    fc.property(units, states, desired, fc.boolean(), fc.nat(5), fc.boolean(), (unitState, before, wanted, ready, failures, known) => {
+    fc.property(units, states, desired, fc.boolean(), fc.nat(5), fc.boolean(), (unitState, before, assigned, ready, failures, known) => {
       const found = unitState === undefined ? [] : [unit('a', { state: unitState })];
       const snapshot = at(
         {
-          assignments: [{ ...plain, desired: wanted }],
+          assignments: [{ ...plain, desired: assigned }],
           engines: { docker: known ? { known: true, value: found } : { known: false, reason: 'no' }, process: undefined },
         },
         probe({ ready, failures }),
@@ -424,8 +424,8 @@ test('a node keeps a condition and its time, also from a record that an earlier 
     { ...full, since: '2026-01-01T00:00:00.000Z' },
     { type: 'draining', reason: 'done', message: 'm', since: '2026-01-01T00:00:00.000Z' },
   ];
-  const former = formerReport({ node_id: 'n', ip: '10.0.0.1', conditions, ingress_revision: 4 });
-  assert.deepEqual(former, { conditions: conditions.slice(0, 1), ingress_revision: 4 });
-  assert.deepEqual(nodeReport(nodeState(), former, { ...facts, conditions: [full] }, true)?.conditions, conditions.slice(0, 1));
-  assert.equal(nodeReport(nodeState(), former, { ...facts, conditions: [] }, true)?.conditions, undefined);
+  const previous = previousReport({ node_id: 'n', ip: '10.0.0.1', conditions, ingress_revision: 4 });
+  assert.deepEqual(previous, { conditions: conditions.slice(0, 1), ingress_revision: 4 });
+  assert.deepEqual(nodeReport(nodeState(), previous, { ...facts, conditions: [full] }, true)?.conditions, conditions.slice(0, 1));
+  assert.equal(nodeReport(nodeState(), previous, { ...facts, conditions: [] }, true)?.conditions, undefined);
 });

@@ -27,7 +27,7 @@ import { hookProblem } from './health/pre-stop.ts';
 import { settlesInMs } from './health/settling.ts';
 import { identityKey, identityProblem } from './certificates/node-certificate.ts';
 import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './job.ts';
-import { driverOf, meshWanted, portOf } from './service-addresses.ts';
+import { driverOf, needsMesh, portOf } from './service-addresses.ts';
 import { isServed, takenPort } from './mesh.ts';
 import { downAfterExits, instanceKey, instanceName, meshKey, type NodePlan, type NodeSnapshot, type TaskEnd } from './snapshot.ts';
 import { appliedRevision, uncertifiedHosts } from './caddy.ts';
@@ -66,7 +66,7 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
     if (!unit || unit.state === 'created') return notReady(record, waits);
     const { crash, halted, restarting } = work.memory;
     if (unit.state === 'exited' && halted !== undefined)
-      return unhealthy(reasonOf('store_away', { after_s: work.assignment.stop_after_s ?? 0 }));
+      return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
     if (unit.state === 'exited') return unhealthy(startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
   }
@@ -131,7 +131,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   }
   // After a crash its reason stays, so that it does not flap.
   if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
-  if (!meshWanted(snapshot, work.assignment)) return { state: 'ready' };
+  if (!needsMesh(snapshot, work.assignment)) return { state: 'ready' };
   const taken = takenPort(snapshot, work.assignment);
   if (taken !== undefined || (record.state !== 'ready' && !isServed(snapshot, work.assignment))) {
     // A previous instance may keep its port for a moment.
@@ -266,7 +266,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     for (const address of service === reservedService ? served.taken : [])
       add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
   }
-  const unfiltered = snapshot.assignments.some((assignment) => meshWanted(snapshot, assignment)) && filterProblem(snapshot);
+  const unfiltered = snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment)) && filterProblem(snapshot);
   if (unfiltered) add(unfiltered.code, unfiltered);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
@@ -277,7 +277,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
 }
 
 /** What an earlier version of the agent wrote into the node's record: the first report continues it. */
-export function formerReport({ conditions = [], ingress_revision, trusted_cas }: Node): Partial<NodeReport> {
+export function previousReport({ conditions = [], ingress_revision, trusted_cas }: Node): Partial<NodeReport> {
   const mine = conditions.filter(({ type }) => own.has(type));
   return {
     ...(mine.length > 0 && { conditions: mine }),

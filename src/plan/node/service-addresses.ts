@@ -29,7 +29,7 @@ export function containerNetworkOf(snapshot: Networks, { run, service }: Pick<As
 }
 
 /** Whether the assignment uses a sidecar. */
-export function meshWanted(snapshot: NodeSnapshot, assignment: Assignment): boolean {
+export function needsMesh(snapshot: NodeSnapshot, assignment: Assignment): boolean {
   return snapshot.mesh.enabled && assignment.mesh.mode === 'agent';
 }
 

@@ -182,7 +182,7 @@ export interface MeshSnapshot {
   /** Certificate in use, by service; missing if there is no valid one. */
   certificates: ReadonlyMap<string, CertificateView>;
   /** Directories of previous certificates, by service. */
-  formerCertificates: ReadonlyMap<string, readonly string[]>;
+  previousCertificates: ReadonlyMap<string, readonly string[]>;
   /** Jobs whose certificate is kept for their next run. */
   keptCertificates: ReadonlySet<string>;
   /** Services that an operator has excluded from certificates on this node, with the reason. */

@@ -21,7 +21,7 @@ export interface InventoryEntry {
   ca_id?: string;
   fingerprint_sha256: string;
   /** Replaced by a later certificate, or its node or service was deleted. */
-  former: boolean;
+  previous: boolean;
   revocation?: Pick<RevokedCertificate, 'reason' | 'revoked_at' | 'revoked_by' | 'reissue'>;
 }
 
@@ -37,19 +37,19 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
     found.push({ ...one, state: stateOf(one, revocation, signing, nowMs), ...(revocation && { revocation: shortOf(revocation) }) });
   };
   const addAll = (record: CertificateBinding | IssuedCertificate, node_id: string, issuedMs: number): void => {
-    const { ca_id, expires_at, fingerprint_sha256, former = [] } = record;
+    const { ca_id, expires_at, fingerprint_sha256, previous = [] } = record;
     const holder = holderOf(record.subject);
-    add({ holder, node_id, expires_at, issued_at: timestamp(issuedMs), ca_id, fingerprint_sha256, former: false });
-    for (const one of former) add({ holder, node_id, ...one, former: true });
+    add({ holder, node_id, expires_at, issued_at: timestamp(issuedMs), ca_id, fingerprint_sha256, previous: false });
+    for (const one of previous) add({ holder, node_id, ...one, previous: true });
   };
   for (const record of nodes) addAll(record, nodeOfBinding(record), parseTimestamp(record.last_rotated_at) ?? 0);
   for (const record of issued) addAll(record, record.node_id, (parseTimestamp(record.not_before) ?? 0) + backdateMs);
   for (const { subject, node_id, until, fingerprint_sha256 } of revocations.values())
-    add({ holder: holderOf(subject), ...(node_id !== undefined && { node_id }), expires_at: until, fingerprint_sha256, former: true });
+    add({ holder: holderOf(subject), ...(node_id !== undefined && { node_id }), expires_at: until, fingerprint_sha256, previous: true });
   return found.sort((a, b) => {
     const [left, right] = [a, b].map(({ holder, node_id = '' }) => `${holder} ${node_id}`) as [string, string];
     if (left !== right) return left < right ? -1 : 1;
-    if (a.former !== b.former) return a.former ? 1 : -1;
+    if (a.previous !== b.previous) return a.previous ? 1 : -1;
     return a.expires_at > b.expires_at ? -1 : 1;
   });
 }
@@ -60,7 +60,7 @@ function holderOf(subject: string): string {
 }
 
 function stateOf(
-  { expires_at, issued_at, ca_id, former }: Omit<InventoryEntry, 'state' | 'revocation'>,
+  { expires_at, issued_at, ca_id, previous }: Omit<InventoryEntry, 'state' | 'revocation'>,
   revocation: RevokedCertificate | undefined,
   signing: string | undefined,
   nowMs: number,
@@ -68,7 +68,7 @@ function stateOf(
   const notAfter = parseTimestamp(expires_at) ?? 0;
   if (notAfter <= nowMs) return 'expired';
   if (revocation && isRefused(revocation, nowMs)) return 'revoked';
-  if (former || issued_at === undefined) return 'valid';
+  if (previous || issued_at === undefined) return 'valid';
   const issuedAt = parseTimestamp(issued_at) ?? 0;
   const isOld = renewalAt({ notBefore: issuedAt, notAfter, issuedAt }, 0) <= nowMs;
   return isOld || revocation || (signing !== undefined && ca_id !== signing) ? 'due' : 'valid';

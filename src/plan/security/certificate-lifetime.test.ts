@@ -7,7 +7,7 @@ import {
   backdateMs,
   certificateState,
   jitterOf,
-  formerCertificates,
+  previousCertificates,
   leafLifetimeMs,
   renewalAt,
   validityOf,
@@ -72,10 +72,10 @@ describe('certificate timing', () => {
   test('the oldest of too many valid certificates is dropped, but never the one in use', () => {
     const expires_at = timestamp(now + dayMs);
     const named = (at: number) => ({ fingerprint_sha256: `${at}`, expires_at });
-    const before = { ...named(20), former: Array.from({ length: 19 }, (_, at) => named(19 - at)) };
-    const { former, tooMany } = formerCertificates(before, now, '2');
-    assert.deepEqual([former.length, former.at(-1), tooMany.length], [16, named(2), 4]);
-    assert.deepEqual(formerCertificates(before, now + dayMs), { former: [], tooMany: [] });
+    const before = { ...named(20), previous: Array.from({ length: 19 }, (_, at) => named(19 - at)) };
+    const { previous, tooMany } = previousCertificates(before, now, '2');
+    assert.deepEqual([previous.length, previous.at(-1), tooMany.length], [16, named(2), 4]);
+    assert.deepEqual(previousCertificates(before, now + dayMs), { previous: [], tooMany: [] });
   });
 
   test('a certificate for ten seconds is first good, then due for renewal, then expired', () => {

@@ -79,16 +79,16 @@ const maxValid = 16;
  * Splits a holder's earlier valid certificates, newest first, into those to keep and those beyond the limit. The certificate
  * in use (a fingerprint) is always kept, because the holder may never receive the new one.
  */
-export function formerCertificates(
-  before: (NamedCertificate & { former?: readonly NamedCertificate[] }) | undefined,
+export function previousCertificates(
+  before: (NamedCertificate & { previous?: readonly NamedCertificate[] }) | undefined,
   nowMs: number,
   inUse?: string,
-): { former: NamedCertificate[]; tooMany: NamedCertificate[] } {
-  if (!before) return { former: [], tooMany: [] };
-  const { fingerprint_sha256, expires_at, ca_id, former = [] } = before;
-  const valid = [{ fingerprint_sha256, expires_at, ...(ca_id !== undefined && { ca_id }) }, ...former].filter(
+): { previous: NamedCertificate[]; tooMany: NamedCertificate[] } {
+  if (!before) return { previous: [], tooMany: [] };
+  const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
+  const valid = [{ fingerprint_sha256, expires_at, ...(ca_id !== undefined && { ca_id }) }, ...previous].filter(
     (one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs,
   );
   const kept = (one: NamedCertificate, at: number): boolean => at < maxValid - 1 || one.fingerprint_sha256 === inUse;
-  return { former: valid.filter(kept), tooMany: valid.filter((one, at) => !kept(one, at)) };
+  return { previous: valid.filter(kept), tooMany: valid.filter((one, at) => !kept(one, at)) };
 }

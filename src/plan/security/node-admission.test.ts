@@ -126,14 +126,14 @@ test('a node id derived from any host name is valid', () => {
 test('a machine without a token is listed, then waits, and is refused if its key differs or an operator rejected it', () => {
   const waiting = { machine_id: 'm1', hostname: 'a', ip: '10.0.0.1', key_sha256: sha('b'), announced_at: timestamp(now) };
   const decide = (machine: Parameters<typeof checkMachine>[0], key = 'b', at = now) => checkMachine(machine, sha(key), at);
-  assert.deepEqual(decide(undefined), { do: 'list', isKnown: false });
-  assert.deepEqual(decide(waiting), { do: 'wait' });
-  assert.deepEqual(decide(waiting, 'b', now + 5 * minute), { do: 'list', isKnown: true });
-  assert.deepEqual(decide(waiting, 'c'), { do: 'refuse', reason: 'other_key_waits' });
-  assert.deepEqual(decide(waiting, 'c', now + 30 * minute), { do: 'list', isKnown: false });
-  assert.deepEqual(decide({ ...waiting, decision: 'rejected' }), { do: 'refuse', reason: 'rejected' });
+  assert.deepEqual(decide(undefined), { action: 'list', isKnown: false });
+  assert.deepEqual(decide(waiting), { action: 'wait' });
+  assert.deepEqual(decide(waiting, 'b', now + 5 * minute), { action: 'list', isKnown: true });
+  assert.deepEqual(decide(waiting, 'c'), { action: 'refuse', reason: 'other_key_waits' });
+  assert.deepEqual(decide(waiting, 'c', now + 30 * minute), { action: 'list', isKnown: false });
+  assert.deepEqual(decide({ ...waiting, decision: 'rejected' }), { action: 'refuse', reason: 'rejected' });
   const approved = { ...waiting, decision: 'approved' as const, decided_at: timestamp(now), node_id: 'node-1' };
-  assert.equal(decide(approved).do, 'admit');
+  assert.equal(decide(approved).action, 'admit');
 });
 
 test('a certificate counts until it has expired or is revoked, and so does an unreadable one', () => {

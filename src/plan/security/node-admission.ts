@@ -55,22 +55,22 @@ const announceIntervalMs = 5 * 60_000;
 
 /** The decision about a machine that asks to join without a token. */
 export type MachineVerdict =
-  | { do: 'admit'; admission: Admission }
+  | { action: 'admit'; admission: Admission }
   /** `isKnown`: the machine is already listed; only the time is updated. */
-  | { do: 'list'; isKnown: boolean }
-  | { do: 'wait' }
-  | { do: 'refuse'; reason: 'other_key_waits' | 'rejected' };
+  | { action: 'list'; isKnown: boolean }
+  | { action: 'wait' }
+  | { action: 'refuse'; reason: 'other_key_waits' | 'rejected' };
 
 /** `machine` is its record in the store. */
 export function checkMachine(machine: WaitingMachine | undefined, keySha256: string, nowMs: number): MachineVerdict {
-  if (!machine) return { do: 'list', isKnown: false };
+  if (!machine) return { action: 'list', isKnown: false };
   if (machine.key_sha256 !== keySha256)
-    return isEntryReserved(machine, nowMs) ? { do: 'refuse', reason: 'other_key_waits' } : { do: 'list', isKnown: false };
-  if (machine.decision === 'rejected') return { do: 'refuse', reason: 'rejected' };
+    return isEntryReserved(machine, nowMs) ? { action: 'refuse', reason: 'other_key_waits' } : { action: 'list', isKnown: false };
+  if (machine.decision === 'rejected') return { action: 'refuse', reason: 'rejected' };
   const admission = admissionOfMachine(machine, nowMs);
-  if (admission) return { do: 'admit', admission };
+  if (admission) return { action: 'admit', admission };
   const heardMs = nowMs - (parseTimestamp(machine.announced_at) ?? Number.NEGATIVE_INFINITY);
-  return heardMs < announceIntervalMs ? { do: 'wait' } : { do: 'list', isKnown: true };
+  return heardMs < announceIntervalMs ? { action: 'wait' } : { action: 'list', isKnown: true };
 }
 
 /** The Node record of a machine that joins. */

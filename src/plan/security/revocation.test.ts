@@ -15,7 +15,7 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     expires_at: ahead,
     last_rotated_at: past,
     fingerprint_sha256: fingerprint('1'),
-    former: [
+    previous: [
       { fingerprint_sha256: fingerprint('2'), expires_at: ahead },
       { fingerprint_sha256: fingerprint('3'), expires_at: past },
     ],
@@ -28,7 +28,7 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     not_before: past,
     expires_at: past,
     fingerprint_sha256: fingerprint('4'),
-    former: [{ fingerprint_sha256: fingerprint('5'), expires_at: ahead }],
+    previous: [{ fingerprint_sha256: fingerprint('5'), expires_at: ahead }],
   };
   const revoked = revocationsOf(
     { nodes: [binding], issued: [issued] },
@@ -47,10 +47,13 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
 
 test('a node can use a revoked certificate once to get its own new one, but not if reissue is off', () => {
   const record = { fingerprint_sha256: fingerprint('1'), subject: 's', reason: 'r', revoked_at: past, until: ahead };
-  const judged = (what: Parameters<typeof checkReissue>[0], isShown: boolean, ofService: boolean) =>
+  const checked = (what: Parameters<typeof checkReissue>[0], isShown: boolean, ofService: boolean) =>
     checkReissue(what, { isShown, ofService }, atMs);
-  assert.deepEqual([judged(record, true, false), judged(record, true, true), judged(record, false, true)], ['once', 'denied', 'allowed']);
-  assert.equal(judged({ ...record, revoked_at: ahead }, true, true), 'allowed');
-  assert.equal(judged({ ...record, reissue: false }, false, false), 'denied');
-  assert.deepEqual([judged('broken', true, false), judged('broken', false, false)], ['denied', 'allowed']);
+  assert.deepEqual(
+    [checked(record, true, false), checked(record, true, true), checked(record, false, true)],
+    ['once', 'denied', 'allowed'],
+  );
+  assert.equal(checked({ ...record, revoked_at: ahead }, true, true), 'allowed');
+  assert.equal(checked({ ...record, reissue: false }, false, false), 'denied');
+  assert.deepEqual([checked('broken', true, false), checked('broken', false, false)], ['denied', 'allowed']);
 });

@@ -60,7 +60,7 @@ export function revocationsOf({ nodes, issued }: IssuanceRecords, { reason, by, 
     ...issued.map((record) => ({ held: record, nodeId: record.node_id })),
   ];
   return owners.flatMap(({ held, nodeId }) =>
-    [held, ...(held.former ?? [])]
+    [held, ...(held.previous ?? [])]
       .filter(({ expires_at }) => (parseTimestamp(expires_at) ?? Number.POSITIVE_INFINITY) > atMs)
       .map(({ fingerprint_sha256, expires_at }) => ({
         fingerprint_sha256,

@@ -80,12 +80,12 @@ test('a condition that held at each of two rare checks has lasted for the time b
 test('a flapping condition is reported too; after a long enough absence it counts as new', () => {
   const flapping = { type: 'disk_full', reason: 'disk_full' };
   let seen: ReadonlyMap<string, Seen> = new Map();
-  const told: number[] = [];
+  const reported: number[] = [];
   for (let nowMs = 0; nowMs <= 9000; nowMs += 1000) {
     const look = steadyConditions(nowMs % 2000 === 0 ? [flapping] : [], [], seen, { nowMs, afterMs: 5000 });
     seen = look.seen;
-    if (look.steady.length > 0) told.push(nowMs);
+    if (look.steady.length > 0) reported.push(nowMs);
   }
-  assert.deepEqual(told, [6000, 8000]);
+  assert.deepEqual(reported, [6000, 8000]);
   assert.deepEqual(steadyConditions([flapping], [], seen, { nowMs: 14_000, afterMs: 5000 }).steady, []);
 });

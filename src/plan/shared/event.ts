@@ -49,11 +49,11 @@ export function conditionEvents(
   subject: Pick<EventNote, 'kind' | 'id' | 'service'>,
   before: readonly ReportedProblem[],
   after: readonly ReportedProblem[],
-  isTold: (type: string) => boolean,
+  isReported: (type: string) => boolean,
 ): EventNote[] {
   const [was, now] = [firstOf(before), firstOf(after)];
-  const begun = [...now].filter(([type]) => !was.has(type) && isTold(type));
-  const ended = [...was].filter(([type]) => !now.has(type) && isTold(type));
+  const begun = [...now].filter(([type]) => !was.has(type) && isReported(type));
+  const ended = [...was].filter(([type]) => !now.has(type) && isReported(type));
   return [
     ...begun.map(([type, { reason, details, message }]) => {
       // A type can have several reasons; its event has the type as its code.

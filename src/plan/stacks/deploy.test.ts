@@ -19,9 +19,9 @@ test('what the compose files no longer have is left over; policies stay for serv
     services: ['web', 'db', 'old', 'debug'].map(service),
     policies: [policy('web', 'db'), policy('db', 'web'), policy('old', 'db'), policy('debug', 'db')],
   };
-  const wanted = { services: ['web', 'db'].map(service), policies: [policy('web', 'db')], inactive: ['debug'] };
+  const desired = { services: ['web', 'db'].map(service), policies: [policy('web', 'db')], inactive: ['debug'] };
   const left = (prune: boolean): string[] => {
-    const { policies, services } = leftoversOf(present, wanted, { prune });
+    const { policies, services } = leftoversOf(present, desired, { prune });
     return [...services.map(({ name }) => name), ...policies.map(({ policy_id: id }) => id)];
   };
   assert.deepEqual(left(false), ['old', 'db-to-web']);

@@ -12,7 +12,7 @@ export interface Stack {
 }
 
 /** What the compose files describe. */
-export interface Wanted extends Stack {
+export interface DesiredStack extends Stack {
   /** Services that the files have, but that were not asked for: they stay as they are. */
   inactive: readonly string[];
 }
@@ -25,11 +25,11 @@ export interface Leftovers {
 }
 
 /** Records of the stack that are not in its compose files any more. `prune`: the leftover services are deleted. */
-export function leftoversOf(present: Stack, wanted: Wanted, { prune }: { prune: boolean }): Leftovers {
-  const names = new Set([...wanted.services.map(({ name }) => name), ...wanted.inactive]);
-  const ids = new Set(wanted.policies.map(({ policy_id: id }) => id));
+export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { prune: boolean }): Leftovers {
+  const names = new Set([...desired.services.map(({ name }) => name), ...desired.inactive]);
+  const ids = new Set(desired.policies.map(({ policy_id: id }) => id));
   const services = present.services.filter(({ name }) => !names.has(name));
-  const kept = new Set([...wanted.inactive, ...(prune ? [] : services.map(({ name }) => name))]);
+  const kept = new Set([...desired.inactive, ...(prune ? [] : services.map(({ name }) => name))]);
   const policies = present.policies.filter(
     ({ policy_id: id, source_service: source, target_service: target }) => !ids.has(id) && !kept.has(source) && !kept.has(target),
   );

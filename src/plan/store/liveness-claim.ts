@@ -33,31 +33,31 @@ export interface Claimant extends Pick<Holder, 'session' | 'agent_uid' | 'machin
 
 export type Claim =
   /** The record already belongs to this agent. */
-  | { do: 'hold' }
-  | { do: 'take' }
+  | { action: 'hold' }
+  | { action: 'take' }
   /** Take the key if no agent contradicts within `claimMs`. */
-  | { do: 'claim' }
+  | { action: 'claim' }
   /** Undefined: until the lease of the record expires. */
-  | { do: 'wait'; leftMs: number | undefined }
+  | { action: 'wait'; leftMs: number | undefined }
   /** Another agent is alive. */
-  | { do: 'refuse' };
+  | { action: 'refuse' };
 
-export function claimLiveness(self: Claimant, standing: CurrentRecord | undefined): Claim {
-  if (!standing) return { do: 'take' };
-  const { holder, lease } = standing;
+export function claimLiveness(self: Claimant, existing: CurrentRecord | undefined): Claim {
+  if (!existing) return { action: 'take' };
+  const { holder, lease } = existing;
   // Sessions are random, so the record is this agent's, whatever lease an operator has put it under.
-  if (holder?.session === self.session) return { do: holder.claims ? 'claim' : lease === self.lease ? 'hold' : 'take' };
+  if (holder?.session === self.session) return { action: holder.claims ? 'claim' : lease === self.lease ? 'hold' : 'take' };
   if (holder?.agent_uid === self.agent_uid && holder.machine_id === self.machine_id) {
-    if (holder.claims && self.wrote) return { do: 'take' };
+    if (holder.claims && self.wrote) return { action: 'take' };
     // Another claim is decided first, unless its agent has died.
-    if (holder.claims && standing.seenForMs < 2 * claimMs) return { do: 'wait', leftMs: 2 * claimMs - standing.seenForMs };
+    if (holder.claims && existing.seenForMs < 2 * claimMs) return { action: 'wait', leftMs: 2 * claimMs - existing.seenForMs };
     // After this process has written, another session belongs to a second process with the same data directory, or with a copy of it.
-    if (!self.wrote) return { do: 'claim' };
+    if (!self.wrote) return { action: 'claim' };
   }
-  if (holder && lease !== '0') return { do: 'refuse' };
-  if (lease !== '0' && lease !== self.lease) return { do: 'wait', leftMs: undefined };
+  if (holder && lease !== '0') return { action: 'refuse' };
+  if (lease !== '0' && lease !== self.lease) return { action: 'wait', leftMs: undefined };
   // There was no write in between: the record directly replaced this agent's own.
-  const direct = self.wrote?.createRevision === standing.createRevision && standing.version === self.wrote.version + 1;
-  const leftMs = self.leaseMs - standing.seenForMs;
-  return direct || leftMs <= 0 ? { do: 'take' } : { do: 'wait', leftMs };
+  const direct = self.wrote?.createRevision === existing.createRevision && existing.version === self.wrote.version + 1;
+  const leftMs = self.leaseMs - existing.seenForMs;
+  return direct || leftMs <= 0 ? { action: 'take' } : { action: 'wait', leftMs };
 }

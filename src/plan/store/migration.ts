@@ -61,7 +61,7 @@ export function wasJustMoved(epoch: number, nowMs: number): boolean {
  * Whether the end of an audit chain in the store is at or after the new one. If so, the new one must not replace it, as the chain would
  * look as if it had been set back.
  */
-export function isChainAhead(standing: string | undefined, coming: string): boolean {
+export function isChainAhead(existing: string | undefined, coming: string): boolean {
   const seqOf = (text: string): number => {
     try {
       return Number((JSON.parse(text) as { seq?: unknown } | null)?.seq ?? 0);
@@ -69,5 +69,5 @@ export function isChainAhead(standing: string | undefined, coming: string): bool
       return 0;
     }
   };
-  return standing !== undefined && seqOf(standing) >= seqOf(coming);
+  return existing !== undefined && seqOf(existing) >= seqOf(coming);
 }

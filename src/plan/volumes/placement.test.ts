@@ -141,8 +141,8 @@ test('the data of instances from an earlier version is recorded at once, also wh
     cluster.delete(volumeKey(cluster));
     const [assignment] = cluster.assignments('db');
     assert.ok(assignment);
-    const { volume_recorded: _recorded, ...former } = assignment;
-    cluster.put('assignment', former);
+    const { volume_recorded: _recorded, ...previous } = assignment;
+    cluster.put('assignment', previous);
     if (last) cluster.put('service', last);
     else cluster.delete(cluster.key('service', 'db'));
     settle(cluster);

@@ -119,17 +119,17 @@ function volumeWrites(
   const key = context.key('volume', service, String(slot));
   if (tables.invalid.has(key)) return [];
   const before = tables.volumes.get(service)?.get(String(slot));
-  const standing = before?.record.node_id === node ? before.record : undefined;
+  const existing = before?.record.node_id === node ? before.record : undefined;
   // The volumes of previous revisions still exist.
-  const sources = [...new Set([...(standing?.sources ?? []), ...dataVolumes(run).map(({ source }) => source)])].slice(-mostSources);
-  if (standing && sameJson(standing.sources, sources)) return [];
+  const sources = [...new Set([...(existing?.sources ?? []), ...dataVolumes(run).map(({ source }) => source)])].slice(-mostSources);
+  if (existing && sameJson(existing.sources, sources)) return [];
   const record: Volume = {
-    ...standing,
+    ...existing,
     service,
     slot: String(slot),
     node_id: node,
     sources,
-    created_at: standing?.created_at ?? timestamp(nowMs),
+    created_at: existing?.created_at ?? timestamp(nowMs),
   };
   return [before ? replace(before, record) : { key, record, expect: 0 }];
 }

@@ -4,7 +4,7 @@ import type { Assignment, Event, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { crashBackoff } from '#plan/shared/backoff.ts';
 import { blockWaiting } from './placement.ts';
-import { isAway, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { explain } from '#model/reasons.ts';
@@ -30,10 +30,10 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
   const assignment = assignmentOf(why, service, id);
   if (!record && !assignment && broken.length === 0) return false;
   if (record) {
-    answer.wanted.push(wantedOf(why, record, assignment));
-    answer.is.push(instanceLine(why, record));
-    if (record.restarts !== undefined) answer.is.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
-  } else answer.is.push(broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists');
+    answer.desired.push(describeDesired(why, record, assignment));
+    answer.actual.push(instanceLine(why, record));
+    if (record.restarts !== undefined) answer.actual.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
+  } else answer.actual.push(broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists');
   for (const one of broken) {
     why.block(`${one.kind} ${id}`, invalidRecordReason(one, 'the instance does not change'), {
       since: brokenSince(why, one),
@@ -59,7 +59,7 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
   return true;
 }
 
-function wantedOf(why: Why, record: ServiceInstance, assignment: Assignment | undefined): string {
+function describeDesired(why: Why, record: ServiceInstance, assignment: Assignment | undefined): string {
   const desired = desiredOf(record);
   if (desired !== 'running') return desired === 'draining' ? 'drained, then removed' : 'stopped at once';
   const slot = record.slot === undefined ? '' : ` in slot ${record.slot}`;
@@ -71,8 +71,8 @@ function wantedOf(why: Why, record: ServiceInstance, assignment: Assignment | un
 
 /** Whether its service requests another revision. */
 function isOutdated({ tables }: Why, { revision, service }: ServiceInstance): boolean {
-  const wanted = tables.statuses.get(service)?.record.revision;
-  return wanted !== undefined && revision !== undefined && wanted !== revision;
+  const desired = tables.statuses.get(service)?.record.revision;
+  return desired !== undefined && revision !== undefined && desired !== revision;
 }
 
 /** One line: its node and state. */
@@ -94,7 +94,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
   const node = context.nodes.get(record.node_id);
   const what = record.instance_id;
   if (!node.entry && node.health !== 'unknown') return blockDeleted(why, record);
-  if (isAway(node)) return blockNode(why, record);
+  if (isAbsent(node)) return blockNode(why, record);
   if (node.health === 'unknown')
     why.block(
       what,
@@ -118,7 +118,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
       {
         since: ended?.first_at ?? lastEvent(why.events, 'instance', record.instance_id, explained.reason, 'unhealthy')?.first_at,
         retryAt: followAttempt(why, record, explained.reason, crash),
-        do: ended && remedyFor(why, record, ended),
+        advice: ended && remedyFor(why, record, ended),
         about: aboutInstance(why, record),
       },
     );
@@ -186,7 +186,7 @@ function blockCrashed(why: Why, record: ServiceInstance): boolean {
   why.block(
     id,
     { reason: crash.reason === 'crashed' ? 'exited' : crash.reason, message: `${crash.message}; ${times}`, since: crash.first_at },
-    { do: remedyFor(why, record, crash), about: aboutInstance(why, record) },
+    { advice: remedyFor(why, record, crash), about: aboutInstance(why, record) },
   );
   if (state === 'ready') why.follow(`${id} counts as stable, unless it ends again`, timestamp(stableMs));
   else if (code !== undefined) followAttempt(why, record, code, crash);

@@ -17,8 +17,8 @@ export function explainNode(why: Why, id: string): boolean {
   if (!entry && !broken) return false;
   const view = context.nodes.get(id);
   const here = instancesOn(why, id);
-  answer.wanted.push(broken ? 'unknown: its record is invalid' : wantedOf(view));
-  answer.is.push(stateLine(view, here.length));
+  answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
+  answer.actual.push(stateLine(view, here.length));
   if (broken) {
     why.block(`node ${id}`, invalidRecordReason(broken, 'nothing on the node changes'), {
       since: brokenSince(why, broken),
@@ -30,7 +30,7 @@ export function explainNode(why: Why, id: string): boolean {
       `node ${id}`,
       { reason: 'invalid_record', message: 'its liveness record is invalid: the state of its agent is unknown' },
       {
-        do: `nothing while its agent runs: it repairs the record. For a machine that is gone for good: etcdctl del ${context.key('liveness', id)}`,
+        advice: `nothing while its agent runs: it repairs the record. For a machine that is gone for good: etcdctl del ${context.key('liveness', id)}`,
       },
     );
   blockHealth(why, view);
@@ -55,7 +55,7 @@ function instancesOn({ tables }: Why, id: string) {
     .sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
-function wantedOf({ intent }: NodeView): string {
+function describeDesired({ intent }: NodeView): string {
   if (intent === 'draining') return 'drained: its instances are replaced elsewhere';
   return intent === 'cordoned' ? 'cordoned: it keeps its instances and takes no new ones' : 'active: it takes new instances';
 }
@@ -86,7 +86,7 @@ function blockDrain(why: Why, view: NodeView): void {
   const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
   const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
   if (left.length === 0) {
-    answer.is.push(`drained: ${emptyText(tables, view.id)}`);
+    answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }
   for (const one of left.slice(0, mostLeft)) {
@@ -105,10 +105,10 @@ function blockDrain(why: Why, view: NodeView): void {
           ...(record && { release: releaseOf(why, record) }),
           ...(record?.job && { run: `${one.service}/${record.job.run_id}` }),
         },
-        do: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.do : undefined,
+        advice: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,
       },
     );
   }
-  if (left.length > mostLeft) answer.is.push(`${left.length} instances left`);
+  if (left.length > mostLeft) answer.actual.push(`${left.length} instances left`);
   why.follow('the drain is done', 'when no instance is left');
 }

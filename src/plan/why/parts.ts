@@ -8,7 +8,7 @@ import { clusterActionKinds } from '#plan/cluster/state/actions.ts';
 import type { ClusterPlan } from '#plan/cluster/cluster.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { cycleConditions, dependencyWait } from '#plan/cluster/services/dependencies.ts';
-import { formerRevision } from '#plan/cluster/services/rollback-target.ts';
+import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { hasEnded } from '#plan/cluster/jobs/run.ts';
 import type { EventKind } from '#plan/shared/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
@@ -32,7 +32,7 @@ export interface Obstacle {
   since?: string;
   retry_at?: string;
   /** What the operator can do. */
-  do: string;
+  advice: string;
 }
 
 export interface Step {
@@ -44,8 +44,8 @@ export interface Step {
 export interface Explanation {
   kind: WhySubject['kind'];
   id: string;
-  wanted: string[];
-  is: string[];
+  desired: string[];
+  actual: string[];
   blocked: Obstacle[];
   next: Step[];
   /** Events, newest last. */
@@ -66,7 +66,7 @@ export interface WhyInput {
 export interface ObstacleMore {
   since?: string | undefined;
   retryAt?: string | undefined;
-  do?: string | undefined;
+  advice?: string | undefined;
   about?: Partial<About>;
 }
 
@@ -149,7 +149,7 @@ export function replaceText({ tables }: Why, name: string): string {
   const service = tables.services.get(name)?.record;
   const revisions = [...(tables.revisions.get(name)?.values() ?? [])].map(({ record }) => record);
   const previous =
-    service?.run && serviceKindOf(service) === 'service' && formerRevision(service, revisions, tables.statuses.get(name)?.record);
+    service?.run && serviceKindOf(service) === 'service' && previousRevision(service, revisions, tables.statuses.get(name)?.record);
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
 }
 

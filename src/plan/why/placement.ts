@@ -3,7 +3,7 @@ import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.t
 import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
-import { isAway } from '#plan/cluster/nodes/node-health.ts';
+import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { editCommand, forgetCommand } from '#model/reasons/commands.ts';
@@ -20,18 +20,22 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
   const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseOf(why, bound) };
   const run = activeRun(why, name);
   const none = reason === 'no_node' && service ? whyNoNode(why, service, slot) : undefined;
-  const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.do;
+  const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
   why.block(
     what,
     { ...blocked, message: `${message}${none?.text ?? ''}` },
-    { do: advice, about: { service: name, edit: editCommand('service', name), ...instance, ...(run && { run: `${name}/${run.run_id}` }) } },
+    { advice, about: { service: name, edit: editCommand('service', name), ...instance, ...(run && { run: `${name}/${run.run_id}` }) } },
   );
 }
 
 /**
  * What each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits, also what would make one fit.
  */
-export function whyNoNode(why: Why, service: Service, slot?: number): { text: string; do: string | undefined; fits: boolean } | undefined {
+export function whyNoNode(
+  why: Why,
+  service: Service,
+  slot?: number,
+): { text: string; advice: string | undefined; fits: boolean } | undefined {
   const spec = specOf(service);
   if (!spec) return undefined;
   const fleet = why.context.fleet();
@@ -48,7 +52,7 @@ export function whyNoNode(why: Why, service: Service, slot?: number): { text: st
   const more = texts.length > mostNodes ? [`and ${texts.length - mostNodes} more nodes do not fit`] : [];
   const fits = [...refusals.values()].includes(undefined);
   const text = tie ? '' : ` (${[...texts.slice(0, mostNodes), ...more].join('; ')})`;
-  return { text, do: fits ? undefined : remedyOf(why, search, refusals), fits };
+  return { text, advice: fits ? undefined : remedyOf(why, search, refusals), fits };
 }
 
 /** The node that a slot is bound to, and how to start it elsewhere. */
@@ -62,7 +66,7 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
   const { node, volume } = home;
   const shared = why.context.sharedVolumes().dataAt(subject, node);
   // Other services still use the data there.
-  if (shared.length > 0 && !isAway(why.context.nodes.get(node)))
+  if (shared.length > 0 && !isAbsent(why.context.nodes.get(node)))
     return { node, leave: `${without}, by another name of its volume: ${editCommand('service', service.name)}` };
   return { node, leave: `${without}: ${forgetCommand(...new Set([volume, ...shared]))}` };
 }
@@ -73,8 +77,8 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
 export function blockStart(why: Why, what: string, service: Service): boolean {
   const wait = dependencyWait(why.context, service);
   const none = wait === undefined ? whyNoNode(why, service) : undefined;
-  if (wait !== undefined) why.block(what, wait, { do: dependencyAdvice(why, service) });
-  else if (none?.fits === false) why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { do: none.do });
+  if (wait !== undefined) why.block(what, wait, { advice: dependencyAdvice(why, service) });
+  else if (none?.fits === false) why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
   return wait !== undefined || none?.fits === false;
 }
 

@@ -52,10 +52,10 @@ export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<str
 }
 
 /** Whether the node would fit if it were empty. */
-function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: wanted }: PlacementRequest): boolean {
+function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: requested }: PlacementRequest): boolean {
   return (
-    (wanted.cpu_millicores ?? 0) <= (capacity.cpu_millicores ?? Number.POSITIVE_INFINITY) &&
-    (wanted.memory_bytes ?? 0) <= (capacity.memory_bytes ?? Number.POSITIVE_INFINITY)
+    (requested.cpu_millicores ?? 0) <= (capacity.cpu_millicores ?? Number.POSITIVE_INFINITY) &&
+    (requested.memory_bytes ?? 0) <= (capacity.memory_bytes ?? Number.POSITIVE_INFINITY)
   );
 }
 

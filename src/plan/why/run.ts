@@ -14,15 +14,15 @@ export function explainRun(why: Why, service: string, id: string): boolean {
   if (!run) return false;
   const key = context.key('job-run', service, id);
   const tasks = run.tasks?.length;
-  answer.wanted.push(
+  answer.desired.push(
     run.desired === 'stopped' ? 'stopped' : `run to completion${tasks === undefined ? '' : `: ${tasks} ${tasks === 1 ? 'task' : 'tasks'}`}`,
   );
-  answer.is.push(runLine(run));
+  answer.actual.push(runLine(run));
   for (const task of run.tasks ?? []) {
     if (task.state === 'succeeded') continue;
     const where = task.node_id === undefined ? '' : ` on ${task.node_id}`;
     const exit = task.exit_code === undefined ? '' : `, exit code ${task.exit_code}`;
-    answer.is.push(
+    answer.actual.push(
       `task ${task.index}: ${task.state ?? 'pending'}${where}, attempt ${task.attempts}${exit}${task.reason === undefined ? '' : `: ${task.reason}`}`,
     );
   }
@@ -54,8 +54,8 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
   const explained = { reason, message: `${message}${none?.text ?? ''}` };
   const task = details?.['task'];
   const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
-  const advice = none?.do ?? (task === undefined && job ? dependencyAdvice(why, job) : undefined);
-  why.block(what, explained, { retryAt: when, do: advice });
+  const advice = none?.advice ?? (task === undefined && job ? dependencyAdvice(why, job) : undefined);
+  why.block(what, explained, { retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }
 
@@ -71,7 +71,7 @@ export function blockRun(
   const started = never ? 0 : tasks.filter(({ attempts }) => attempts > 0).length;
   why.block(`run ${id}`, explain('run_failed', { started, problem }), {
     since,
-    do: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : undefined,
+    advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : undefined,
     about: { run: `${service}/${id}`, service },
   });
 }

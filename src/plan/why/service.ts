@@ -2,7 +2,7 @@
 import { desiredOf, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
-import { isAway } from '#plan/cluster/nodes/node-health.ts';
+import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { capabilityRemedy } from './capabilities.ts';
@@ -47,11 +47,11 @@ export function explainService(why: Why, name: string): boolean {
   const status = statusNow(why, name);
   const instances = instancesOf(why, name);
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
-  answer.wanted.push(...wantedOf(entry?.record, broken !== undefined));
-  if (status) answer.is.push(...statusLines(status, entry?.record));
-  else if (entry) answer.is.push('waiting for a controller');
+  answer.desired.push(...describeDesired(entry?.record, broken !== undefined));
+  if (status) answer.actual.push(...statusLines(status, entry?.record));
+  else if (entry) answer.actual.push('waiting for a controller');
   const runs = runsOf(why, name);
-  answer.is.push(...instanceLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
+  answer.actual.push(...instanceLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
   if (broken) {
     why.block(`service ${name}`, invalidRecordReason(broken, 'its instances do not change'), {
       since: brokenSince(why, broken),
@@ -86,7 +86,7 @@ function instancesOf({ tables }: Why, name: string): ServiceInstance[] {
     .sort((a, b) => rank(a) - rank(b) || (a.slot ?? 0) - (b.slot ?? 0) || (a.instance_id < b.instance_id ? -1 : 1));
 }
 
-function wantedOf(service: Service | undefined, broken: boolean): string[] {
+function describeDesired(service: Service | undefined, broken: boolean): string[] {
   if (!service) return [broken ? 'unknown: its record is invalid' : 'deleted: its instances end'];
   const run = runOf(service);
   if (!run) return ['registered only: its instances are started outside PhotonCloud'];
@@ -154,7 +154,7 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
     `service ${name}`,
     { ...explained, message: crash ? `${explained.message}. ${crash.id}: ${crash.message}` : explained.message },
     // It failed at its deadline; `since` of a rollout is its start.
-    { since: deadline, do: isHeld ? again : remedy, about: { replace: replaceText(why, name), service: name } },
+    { since: deadline, advice: isHeld ? again : remedy, about: { replace: replaceText(why, name), service: name } },
   );
 }
 
@@ -182,25 +182,25 @@ function lastCrashOf(why: Why, name: string, revision: string): Event | undefine
 }
 
 function blockStatus(why: Why, name: string, status: ServiceStatus): void {
-  const isOnAway = (slot: number | undefined): boolean =>
+  const isOnAbsentNode = (slot: number | undefined): boolean =>
     instancesOf(why, name).some(
-      ({ node_id: node, slot: own }) => own === slot && (isAway(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
+      ({ node_id: node, slot: own }) => own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
     );
   for (const one of status.blocked) {
     const { slot, reason } = one;
     // The instance itself reports this obstacle.
-    if (reason === 'node_lost' && isOnAway(slot)) continue;
+    if (reason === 'node_lost' && isOnAbsentNode(slot)) continue;
     const what = slot === undefined ? `service ${name}` : `slot ${slot}`;
     blockWaiting(why, what, one, name);
   }
   blockRollout(why, name, status);
-  const away = why.context.nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
+  const lost = why.context.nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
   for (const { type, details, message, since, key } of status.conditions) {
     if (type === 'invalid_record' && key === why.context.key('service', name)) continue;
     const parsed = key === undefined ? undefined : parseKey(why.tables.clusterId, key);
     const about = {
       ...(parsed && { edit: editCommand(parsed.kind, ...Object.values(parsed.ids)) }),
-      ...(type === 'mass_loss' && away && { node: away.id }),
+      ...(type === 'mass_loss' && lost && { node: lost.id }),
     };
     why.block(`service ${name}`, { reason: type, details, message, since }, { about });
   }

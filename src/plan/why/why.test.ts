@@ -39,7 +39,7 @@ function ask(
     { kind, ids },
   );
   assert.ok(answer, `${kind} ${ids.join('/')} is not known`);
-  for (const one of answer.blocked) assert.ok(one.do.length > 10, `${one.reason} comes without advice`);
+  for (const one of answer.blocked) assert.ok(one.advice.length > 10, `${one.reason} comes without advice`);
   assert.ok(answer.next.length > 0, 'no next step is reported');
   assert.doesNotMatch(JSON.stringify(answer), /undefined/);
   return answer;
@@ -89,8 +89,8 @@ test('a service in its desired state: nothing blocks it, nothing follows', () =>
   const answer = ask(serving(), 'service', ['web']);
   assert.deepEqual(answer.blocked, []);
   assert.deepEqual(answer.next, [{ what: 'nothing to do, as it matches the desired state', when: 'now' }]);
-  assert.match(answer.wanted.join(), /2 instances of app:1, driver docker/);
-  assert.match(answer.is.join(), /2 of 2 ready/);
+  assert.match(answer.desired.join(), /2 instances of app:1, driver docker/);
+  assert.match(answer.actual.join(), /2 of 2 ready/);
 });
 
 test('an unknown record has no explanation', () => {
@@ -113,9 +113,9 @@ test('if no node fits, the answer counts what nodes lack and names each node', (
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
   assert.match(found.why, /none of 3 nodes fits: 1 does not take new instances, 2 do not have enough free CPU or memory/);
   assert.match(found.why, /node-1 is cordoned/);
-  assert.match(found.why, /node-2 has too little room: 4000 of 4000 millicores free, 5000 wanted/);
+  assert.match(found.why, /node-2 has too little room: 4000 of 4000 millicores free, 5000 desired/);
   assert.ok(found.since);
-  assert.match(found.do, /^add a larger node/);
+  assert.match(found.advice, /^add a larger node/);
 });
 
 test('a node that does not fit is explained by its role, labels, driver, ports or max_per_node', () => {
@@ -152,7 +152,7 @@ test('a service that waits for the node with its data names the node and how to 
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
   assert.equal(found.why, `it waits for node ${home}, which has its data: ${home} is cordoned`);
   assert.equal(
-    found.do,
+    found.advice,
     `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data: photoncloud-ctl delete volume web/0`,
   );
 });
@@ -168,7 +168,7 @@ test('no node fits because a local port is in use: what uses it, and what to do'
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['worker']), 'no_node');
   assert.match(found.why, /\(port 6379 on m2 is used by an upstream of web\)$/);
-  assert.match(found.do, /^move service web off m2, where an upstream of web uses port 6379; add a node, or change the bind of/);
+  assert.match(found.advice, /^move service web off m2, where an upstream of web uses port 6379; add a node, or change the bind of/);
 });
 
 test('ports that foreign processes use block placement until a given time', () => {
@@ -224,7 +224,7 @@ test('a missing image is named, with its time and advice', () => {
     assert.equal(found.what, instance.instance_id);
     assert.match(found.why, /app:1: manifest unknown/);
     assert.equal(found.since, missing.first_at);
-    assert.match(found.do, /run\.image/);
+    assert.match(found.advice, /run\.image/);
     assert.deepEqual(answer.history, [missing]);
   }
 });
@@ -239,7 +239,7 @@ test('a port in use blocks a fixed host_port; other instances are replaced', () 
     assert.ok(instance);
     cluster.put('instance', { ...instance, ...because('port_taken', `port ${instance.port} is in use`, { port: instance.port }) });
     const answer = ask(cluster, 'service', ['web']);
-    assert.match(obstacle(answer, 'port_taken').do, /free the port/);
+    assert.match(obstacle(answer, 'port_taken').advice, /free the port/);
     const replaced = answer.next.some(({ what, when }) => when === 'now' && /another process uses its port/.test(what));
     assert.equal(replaced, !fixed, JSON.stringify(answer.next));
   }
@@ -251,7 +251,7 @@ test('if every node is closed, the advice opens one', () => {
     cluster.put('node', { ...cluster.node(id), node_id: id, ip: '10.0.0.1', intent: id === 'node-1' ? 'draining' : 'cordoned' });
   cluster.put('service', serviceOf('web'));
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'service', ['web']), 'no_node').do, /photoncloud-ctl node uncordon node-2/);
+  assert.match(obstacle(ask(cluster, 'service', ['web']), 'no_node').advice, /photoncloud-ctl node uncordon node-2/);
 });
 
 test('following the advice makes a node fit', () => {
@@ -262,7 +262,7 @@ test('following the advice makes a node fit', () => {
     change(cluster);
     cluster.put('service', serviceOf('web', more));
     cluster.settle();
-    return obstacle(ask(cluster, 'service', ['web']), 'no_node').do;
+    return obstacle(ask(cluster, 'service', ['web']), 'no_node').advice;
   };
   const set = (cluster: ModelCluster, id: string, intent: 'cordoned' | 'draining'): void => {
     const node = cluster.node(id);
@@ -305,7 +305,7 @@ test('following the advice makes a node fit', () => {
   set(cluster, 'node-3', 'cordoned');
   set(cluster, 'node-2', 'draining');
   cluster.settle();
-  const { do: advice } = obstacle(ask(cluster, 'node', ['node-2']), 'no_node');
+  const { advice } = obstacle(ask(cluster, 'node', ['node-2']), 'no_node');
   assert.match(advice, /raise placement\.max_per_node/, 'node-3 has one already: to take work again would not help');
 });
 
@@ -319,7 +319,7 @@ test('a service that waits for a dependency names it and starts after it', () =>
     JSON.stringify(answer.next),
   );
   assert.match(obstacle(answer, 'waiting_for_dependency').why, /db/);
-  assert.match(answer.wanted.join(), /starts after db/);
+  assert.match(answer.desired.join(), /starts after db/);
 });
 
 test('a paused rollout comes with the command that resumes it', () => {
@@ -327,16 +327,16 @@ test('a paused rollout comes with the command that resumes it', () => {
   cluster.put('service', serviceOf('web', { replicas: 2, update: { paused: true }, run: { image: 'app:2' } }));
   cluster.settle();
   const answer = ask(cluster, 'service', ['web']);
-  assert.equal(obstacle(answer, 'rollout_paused').do, 'photoncloud-ctl rollout resume web');
-  assert.match(answer.is.join(), /is paused/);
-  const former = ask(cluster, 'instance', ['web', cluster.instances('web')[0]?.instance_id ?? '']);
-  assert.equal(obstacle(former, 'rollout_paused').do, 'photoncloud-ctl rollout resume web');
+  assert.equal(obstacle(answer, 'rollout_paused').advice, 'photoncloud-ctl rollout resume web');
+  assert.match(answer.actual.join(), /is paused/);
+  const previous = ask(cluster, 'instance', ['web', cluster.instances('web')[0]?.instance_id ?? '']);
+  assert.equal(obstacle(previous, 'rollout_paused').advice, 'photoncloud-ctl rollout resume web');
 });
 
 test('a running rollout shows its deadline, a failed one the next step', () => {
   const cluster = serving(2, { mesh_mode: 'none' });
-  const former = cluster.instances('web')[0]?.revision;
-  cluster.becomesReady = ({ revision }) => revision === former;
+  const previous = cluster.instances('web')[0]?.revision;
+  cluster.becomesReady = ({ revision }) => revision === previous;
   cluster.put('service', serviceOf('web', { replicas: 2, mesh_mode: 'none', run: { image: 'app:2' }, update: { deadline_s: 60 } }));
   cluster.settle();
   const under = ask(cluster, 'service', ['web']);
@@ -345,19 +345,21 @@ test('a running rollout shows its deadline, a failed one the next step', () => {
     under.next.some(({ what, when }) => when === deadline && /the rollout fails unless/.test(what)),
     JSON.stringify(under.next),
   );
-  assert.match(obstacle(under, 'starting').do, /the log of the agent/);
+  assert.match(obstacle(under, 'starting').advice, /the log of the agent/);
   assert.ok(under.next.some(({ what }) => /continues with the next instance/.test(what)));
   cluster.pass(61);
   cluster.settle();
   const failed = ask(cluster, 'service', ['web']);
-  assert.match(obstacle(failed, 'rollout_failed').do, /photoncloud-ctl rollout undo web/);
+  assert.match(obstacle(failed, 'rollout_failed').advice, /photoncloud-ctl rollout undo web/);
   // Its instances and their logs may be deleted by now.
   const at = timestamp(cluster.nowMs);
   const event = { kind: 'instance' as const, id: 'web-0-gone', service: 'web', count: 1, first_at: at, last_at: at };
   const placed = { ...event, reason: 'placed', details: { revision: cluster.status('web')?.rollout?.revision ?? '' }, message: 'placed' };
   const crashed = { ...event, reason: 'crashed', message: 'exited with code 2; last output: no such table' };
-  const told = ask(cluster, 'service', ['web'], { events: [placed, crashed, { ...crashed, id: 'web-0-other', message: 'with code 9' }] });
-  assert.match(obstacle(told, 'rollout_failed').why, /web-0-gone: exited with code 2; last output: no such table$/);
+  const reported = ask(cluster, 'service', ['web'], {
+    events: [placed, crashed, { ...crashed, id: 'web-0-other', message: 'with code 9' }],
+  });
+  assert.match(obstacle(reported, 'rollout_failed').why, /web-0-gone: exited with code 2; last output: no such table$/);
 });
 
 test('a rollout that could not start anything shows the obstacle first', () => {
@@ -378,9 +380,9 @@ test('a rollout that could not start anything shows the obstacle first', () => {
     cluster.settle();
     const [first, second] = ask(cluster, 'service', ['web']).blocked;
     assert.deepEqual([first?.reason, second?.reason], [reason, 'rollout_failed']);
-    assert.match(first?.do ?? '', advice);
+    assert.match(first?.advice ?? '', advice);
     assert.match(second?.why ?? '', /none of its instances could start/);
-    assert.match(second?.do ?? '', /^fix that: the controller then starts the missing instances$/);
+    assert.match(second?.advice ?? '', /^fix that: the controller then starts the missing instances$/);
     assert.equal(second?.since, cluster.status('web')?.rollout?.deadline, 'since it failed, not since it began');
     const later = serving(1, { update });
     later.put('service', service(more, 'app:2'));
@@ -389,7 +391,7 @@ test('a rollout that could not start anything shows the obstacle first', () => {
     later.settle();
     const [why, rollout] = ask(later, 'service', ['web']).blocked;
     assert.deepEqual([why?.reason, rollout?.reason], [reason, 'rollout_failed']);
-    assert.match(rollout?.do ?? '', /photoncloud-ctl rollout restart web/);
+    assert.match(rollout?.advice ?? '', /photoncloud-ctl rollout restart web/);
   }
 });
 
@@ -403,13 +405,13 @@ test('a rollout of one replica has no next instance', () => {
 
 test('min_ready shows when a ready instance counts', () => {
   const cluster = serving(1, { update: { min_ready_s: 30 } });
-  const former = cluster.instances('web')[0];
+  const previous = cluster.instances('web')[0];
   cluster.put('service', serviceOf('web', { replicas: 1, update: { min_ready_s: 30 }, run: { image: 'app:2' } }));
   for (let round = 0; round < 3; round++) {
     for (const action of cluster.plan().actions) cluster.apply(action);
     cluster.runAgents();
   }
-  const fresh = cluster.instances('web').find(({ revision }) => revision !== former?.revision);
+  const fresh = cluster.instances('web').find(({ revision }) => revision !== previous?.revision);
   assert.equal(fresh?.state, 'ready');
   const ready = event(cluster, { id: fresh?.instance_id ?? '', service: 'web' });
   cluster.pass(10);
@@ -500,8 +502,8 @@ test('a failed node and the instances bound to it are explained', () => {
   cluster.pass(31);
   cluster.settle();
   const failed = ask(cluster, 'node', ['node-2']);
-  assert.match(obstacle(failed, 'node_failed').do, /photoncloud-ctl node delete node-2/);
-  assert.deepEqual(failed.is, ['failed; its agent is missing; 1 instance on it']);
+  assert.match(obstacle(failed, 'node_failed').advice, /photoncloud-ctl node delete node-2/);
+  assert.deepEqual(failed.actual, ['failed; its agent is missing; 1 instance on it']);
   const answer = ask(cluster, 'service', ['web']);
   assert.match(obstacle(answer, 'local_volume').why, /stays with node node-2/);
 });
@@ -531,7 +533,7 @@ test('cordoned, draining and drained nodes are explained', () => {
   };
   change('node-1', 'cordoned');
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'cordoned').do, /photoncloud-ctl node uncordon node-1/);
+  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'cordoned').advice, /photoncloud-ctl node uncordon node-1/);
   cluster.asleep.add('node-2');
   change('node-2', 'draining');
   cluster.settle();
@@ -545,7 +547,7 @@ test('cordoned, draining and drained nodes are explained', () => {
   cluster.asleep.clear();
   cluster.settle();
   const done = ask(cluster, 'node', ['node-2']);
-  assert.match(done.is.join(), /drained: nothing is left on it/);
+  assert.match(done.actual.join(), /drained: nothing is left on it/);
   assert.deepEqual(done.blocked, []);
 });
 
@@ -554,7 +556,7 @@ test('an invalid record shows the faulty field and changes nothing', () => {
   cluster.putText(cluster.key('service', 'web'), '{"name":"web","replicas":"two"}');
   cluster.settle();
   const service = ask(cluster, 'service', ['web']);
-  assert.match(obstacle(service, 'invalid_record').do, /photoncloud-ctl edit service web/);
+  assert.match(obstacle(service, 'invalid_record').advice, /photoncloud-ctl edit service web/);
   assert.match(obstacle(service, 'invalid_record').why, /\$\..*its instances do not change/);
   assert.ok(obstacle(service, 'invalid_record').since);
   assert.equal(service.blocked.filter(({ reason }) => reason === 'invalid_record').length, 1, 'said once');
@@ -565,7 +567,7 @@ test('an invalid record shows the faulty field and changes nothing', () => {
   const nodeKey = cluster.key('node', instance.node_id);
   const broken = event(cluster, { kind: 'node', id: instance.node_id, reason: 'invalid_record', details: { key: nodeKey } });
   const node = obstacle(ask(cluster, 'node', [instance.node_id], { events: [broken] }), 'invalid_record');
-  assert.match(node.do, /photoncloud-ctl edit node/);
+  assert.match(node.advice, /photoncloud-ctl edit node/);
   assert.equal(node.since, broken.last_at);
   cluster.putText(cluster.key('instance', 'web', instance.instance_id), '{');
   assert.match(obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record').why, /does not change/);
@@ -584,7 +586,10 @@ test('mass loss is reported for nodes, services and instances', () => {
     ask(cluster, 'service', ['web']),
     ask(cluster, 'instance', ['web', instance?.instance_id ?? '']),
   ]) {
-    assert.match(obstacle(answer, 'mass_loss').do, /network.*edit node node-1\. If fewer nodes are missing, the controller replaces them/);
+    assert.match(
+      obstacle(answer, 'mass_loss').advice,
+      /network.*edit node node-1\. If fewer nodes are missing, the controller replaces them/,
+    );
     assert.ok(answer.next.some(({ when }) => when === 'when fewer nodes are missing'));
   }
 });
@@ -598,7 +603,7 @@ test('a disabled driver on the only node comes with its setting', () => {
     state: 'unhealthy',
     ...because('driver_off', 'docker.enabled is false in the configuration of the agent'),
   });
-  assert.match(obstacle(ask(cluster, 'service', ['web']), 'driver_off').do, /enabled = true/);
+  assert.match(obstacle(ask(cluster, 'service', ['web']), 'driver_off').advice, /enabled = true/);
 });
 
 test('a crash loop shows its count, start and next restart', () => {
@@ -647,7 +652,7 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
         ['out_of_memory'],
       );
       assert.match(answer.blocked[0]?.why ?? '', /it ended 3 times, last 8 s ago, and is/);
-      assert.match(answer.blocked[0]?.do ?? '', /memory_bytes/);
+      assert.match(answer.blocked[0]?.advice ?? '', /memory_bytes/);
     }
     cluster.pass(600);
     assert.ok(!ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((one) => one.reason === 'out_of_memory'));
@@ -668,7 +673,7 @@ test('advised commands name their record', () => {
   drain(cluster, node);
   const remove = /photoncloud-ctl delete volume web\/0/;
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'node', [node]), ask(cluster, 'instance', ['web', id])])
-    assert.match(obstacle(answer, 'bound').do, remove);
+    assert.match(obstacle(answer, 'bound').advice, remove);
   cluster.delete(cluster.key('volume', 'web', '0'));
   cluster.settle();
   assert.equal(cluster.status('web')?.ready, 1, 'the advice helps');
@@ -677,7 +682,7 @@ test('advised commands name their record', () => {
   working.settle();
   const [task] = working.instances('backup');
   drain(working, task?.node_id ?? '');
-  assert.match(ask(working, 'node', [task?.node_id ?? '']).blocked[0]?.do ?? '', /photoncloud-ctl job stop backup\/r1/);
+  assert.match(ask(working, 'node', [task?.node_id ?? '']).blocked[0]?.advice ?? '', /photoncloud-ctl job stop backup\/r1/);
 });
 
 /** One instance of `web` that does not run, with this reason. */
@@ -709,7 +714,7 @@ test('a retry without a known time shows the latest one', () => {
 
 test('a crashed app shows where its output is; undo is advised only if there is a previous revision', () => {
   const { cluster, id } = ailing('exited');
-  const advice = (): string => obstacle(ask(cluster, 'service', ['web']), 'exited').do;
+  const advice = (): string => obstacle(ask(cluster, 'service', ['web']), 'exited').advice;
   assert.equal(advice(), `read its output: photoncloud-ctl logs ${id}; then apply a fixed revision`);
   cluster.put('service', serviceOf('web', { run: { image: 'app:2' } }));
   cluster.settle();
@@ -724,19 +729,19 @@ test('an image that may not change its user gets the missing capabilities, also 
   const remedy = 'add run.sandbox.cap_add [SETUID, SETGID, CHOWN]: this image changes its user';
   const { cluster, id } = ailing('exited', { run: { image: 'app:1', sandbox: { strict: true } } });
   const crashed = event(cluster, { id, service: 'web', reason: 'crashed', details });
-  assert.equal(obstacle(ask(cluster, 'service', ['web'], { events: [crashed] }), 'exited').do, remedy);
+  assert.equal(obstacle(ask(cluster, 'service', ['web'], { events: [crashed] }), 'exited').advice, remedy);
   const [instance] = cluster.instances('web');
   assert.ok(instance);
   const { reason: _ended, reason_code: _code, reason_details: _details, ...up } = instance;
   cluster.put('instance', { ...up, state: 'ready' });
-  assert.equal(obstacle(ask(cluster, 'instance', ['web', id], { events: [crashed] }), 'exited').do, remedy);
+  assert.equal(obstacle(ask(cluster, 'instance', ['web', id], { events: [crashed] }), 'exited').advice, remedy);
   const status = cluster.status('web');
   const revision = status?.revision;
   assert.ok(revision);
   const rollout = { revision, state: 'failed' as const, since: timestamp(cluster.nowMs) };
   cluster.put('service-status', { ...status, rollout }, 'web');
   const placed = event(cluster, { id, service: 'web', reason: 'placed', details: { revision } });
-  assert.equal(obstacle(ask(cluster, 'service', ['web'], { events: [placed, crashed] }), 'rollout_failed').do, remedy);
+  assert.equal(obstacle(ask(cluster, 'service', ['web'], { events: [placed, crashed] }), 'rollout_failed').advice, remedy);
 });
 
 test('a draining instance shows the deadline of its connections', () => {
@@ -769,10 +774,10 @@ test('a missing certificate shows why controllers refuse it', () => {
   });
   const found = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
   assert.match(found.why, /has no certificate for web yet: https:\/\/c:8443 does not answer/);
-  assert.match(found.do, /^start a controller with the CA directory/);
+  assert.match(found.advice, /^start a controller with the CA directory/);
   cluster.put('controller', { controller_id: 'c-1', api: ['https://d:8443'], ca_ids: ['0123'], version: '1' }, 'c-1');
   const known = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
-  assert.match(known.do, new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`));
+  assert.match(known.advice, new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`));
 });
 
 test('without a leader the forecast waits for one', () => {
@@ -782,7 +787,7 @@ test('without a leader the forecast waits for one', () => {
   const answer = ask(cluster, 'service', ['web'], { noLeader: true, events: [last] });
   assert.match(obstacle(answer, 'no_leader').why, new RegExp(`the last event of a controller was at ${last.last_at}`));
   assert.deepEqual(answer.next, [{ what: 'its pending changes begin', when: 'when a controller leads' }]);
-  assert.deepEqual(answer.is, ['waiting for a controller'], 'no rollout is invented');
+  assert.deepEqual(answer.actual, ['waiting for a controller'], 'no rollout is invented');
   assert.ok(!answer.blocked.some(({ reason }) => reason === 'not_seen'), 'that follows from it');
   obstacle(ask(cluster, 'node', ['node-1'], { noLeader: true }), 'no_leader');
 });
@@ -802,10 +807,10 @@ test('a node without an agent comes with the command to join', () => {
   const cluster = new ModelCluster();
   cluster.put('node', { node_id: 'node-1', ip: '10.0.0.1' });
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'no_agent').do, /node token create --node node-1,.*photoncloud-agent/);
+  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'no_agent').advice, /node token create --node node-1,.*photoncloud-agent/);
   const lost = { type: 'identity_lost', reason: 'identity_lost', message: 'revoked', since: '2026-12-01T00:00:00Z' };
   cluster.put('node', { node_id: 'node-1', ip: '10.0.0.1', conditions: [lost] });
-  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'identity_lost').do, /node token create --node node-1 --replace/);
+  assert.match(obstacle(ask(cluster, 'node', ['node-1']), 'identity_lost').advice, /node token create --node node-1 --replace/);
 });
 
 test('a revoked certificate blocks the calls of its service', () => {
@@ -813,10 +818,10 @@ test('a revoked certificate blocks the calls of its service', () => {
   const [instance] = [...(cluster.snapshot().tables.instances.get('web')?.values() ?? [])];
   const node = cluster.snapshot().tables.nodes.get(instance?.record.node_id ?? '')?.record;
   assert.ok(node);
-  const told = { details: { service: 'web', problem: 'stolen' }, message: 'revoked' };
-  const barred = { type: 'certificate_revoked', reason: 'certificate_revoked', ...told, since: '2026-12-01T00:00:00Z' };
+  const reported = { details: { service: 'web', problem: 'stolen' }, message: 'revoked' };
+  const barred = { type: 'certificate_revoked', reason: 'certificate_revoked', ...reported, since: '2026-12-01T00:00:00Z' };
   cluster.put('node', { ...node, conditions: [barred] });
-  assert.match(obstacle(ask(cluster, 'service', ['web']), 'certificate_revoked').do, /cert renew service/);
+  assert.match(obstacle(ask(cluster, 'service', ['web']), 'certificate_revoked').advice, /cert renew service/);
 });
 
 function job(more: Parameters<typeof serviceOf>[1] = {}, run: object = {}): ModelCluster {
@@ -836,11 +841,11 @@ test('a run of a job shows its tasks, obstacles and deadline', () => {
   cluster.asleep.add('node-1').add('node-2').add('node-3');
   cluster.settle();
   const running = ask(cluster, 'job-run', ['backup', 'r1']);
-  assert.match(running.is.join(), /run r1: running/);
-  assert.match(running.is.join(), /task 0: running on node-\d, attempt 1/);
+  assert.match(running.actual.join(), /run r1: running/);
+  assert.match(running.actual.join(), /task 0: running on node-\d, attempt 1/);
   const deadline = cluster.tables.jobRuns.get('backup')?.get('r1')?.record.deadline;
   assert.deepEqual(running.next, [{ what: 'run r1 fails unless it has ended by then', when: deadline }]);
-  assert.match(ask(cluster, 'service', ['backup']).is.join(), /run r1: running/);
+  assert.match(ask(cluster, 'service', ['backup']).actual.join(), /run r1: running/);
 });
 
 test('a run without a node and a failed run are explained', () => {
@@ -858,8 +863,8 @@ test('a run without a node and a failed run are explained', () => {
     },
   );
   const answer = ask(failed, 'job-run', ['backup', 'r1']);
-  assert.match(obstacle(answer, 'run_failed').do, /photoncloud-ctl job logs backup\/r1/);
-  assert.match(answer.is.join(), /task 0: failed, attempt 1, exit code 3/);
+  assert.match(obstacle(answer, 'run_failed').advice, /photoncloud-ctl job logs backup\/r1/);
+  assert.match(answer.actual.join(), /task 0: failed, attempt 1, exit code 3/);
 });
 
 test('a run that never started shows the obstacle, not its output', () => {
@@ -876,7 +881,7 @@ test('a run that never started shows the obstacle, not its output', () => {
         answer.blocked.map((one) => one.reason),
         [reason, 'run_failed'],
       );
-      assert.equal(answer.blocked[1]?.do, 'fix that; then run it again: photoncloud-ctl job run backup');
+      assert.equal(answer.blocked[1]?.advice, 'fix that; then run it again: photoncloud-ctl job run backup');
     }
   }
 });
@@ -889,7 +894,7 @@ test('a deleted node shows what becomes of its instances', () => {
   cluster.die(node);
   cluster.delete(cluster.key('node', node));
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'instance', ['web', id])]) {
-    assert.ok(answer.is.some((line) => line.startsWith(`${id} on ${node}, which is deleted:`)));
+    assert.ok(answer.actual.some((line) => line.startsWith(`${id} on ${node}, which is deleted:`)));
     obstacle(answer, 'node_deleted');
     assert.deepEqual(answer.next, [{ what: `${id} is replaced on another node`, when: 'now' }]);
   }
@@ -912,16 +917,16 @@ test('a job shows its failed run, its running run and the next one', () => {
   assert.match(ask(cluster, 'service', ['backup']).next[1]?.what ?? '', /starts when r1 ends; it is missed if that takes 60 s longer/);
   cluster.pass((Date.parse(due ?? '') - cluster.nowMs) / 1000 + 5);
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'service', ['backup']), 'run_under_way').do, /job stop backup\/r1$/);
+  assert.match(obstacle(ask(cluster, 'service', ['backup']), 'run_under_way').advice, /job stop backup\/r1$/);
   assert.deepEqual(next(), [deadline, timestamp(Date.parse(due ?? '') + 60_001)]);
   const failed = job({}, { state: 'failed', ended_at: timestamp(cluster.nowMs), tasks: [{ index: 0, state: 'failed', attempts: 1 }] });
   failed.settle();
-  assert.match(obstacle(ask(failed, 'service', ['backup']), 'run_failed').do, /photoncloud-ctl job logs backup\/r1/);
+  assert.match(obstacle(ask(failed, 'service', ['backup']), 'run_failed').advice, /photoncloud-ctl job logs backup\/r1/);
 });
 
 test('a reason of a newer program keeps its code and text, and has general advice', () => {
   const { cluster } = ailing('invented_later');
-  const { why, do: advice } = obstacle(ask(cluster, 'service', ['web']), 'invented_later');
+  const { why, advice } = obstacle(ask(cluster, 'service', ['web']), 'invented_later');
   assert.equal(why, 'odd');
   assert.match(advice, /^read the log of the program that reports it/);
 });
@@ -945,7 +950,7 @@ test('if a full disk prevents a certificate, the answer names the disk, not the 
   const { blocked } = ask(cluster, 'service', ['web']);
   const found = blocked.find(({ reason }) => reason === 'disk_full');
   assert.match(found?.why ?? '', /^the disk of node-\d is full: \/data\/key\.pem/);
-  assert.match(found?.do ?? '', /free disk space/);
+  assert.match(found?.advice ?? '', /free disk space/);
   assert.doesNotMatch(JSON.stringify(blocked), /controller/);
 });
 
@@ -962,7 +967,7 @@ test('a service that shares a volume names the node with the data, and what rele
   const waiting = obstacle(ask(cluster, 'service', ['cron']), 'no_node');
   assert.equal(waiting.why, `it waits for node ${home}, which has its data: ${home} is cordoned`);
   assert.equal(
-    waiting.do,
+    waiting.advice,
     `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data, by another name of its volume: photoncloud-ctl edit service cron`,
   );
   cluster.put('node', { ...(cluster.node(home) ?? assert.fail()), intent: 'active' });
@@ -975,7 +980,7 @@ test('a service that shares a volume names the node with the data, and what rele
     ['cron', 'cron/0 app/0'],
   ] as const)
     assert.equal(
-      obstacle(ask(cluster, 'service', [name]), 'local_volume').do,
+      obstacle(ask(cluster, 'service', [name]), 'local_volume').advice,
       `repair the node, or start elsewhere without its data: photoncloud-ctl delete volume ${ids}`,
     );
 });
@@ -989,5 +994,5 @@ test('a service whose volumes have data on different nodes learns how to bring t
   cluster.put('service', using('backup', 'html', 'rows'));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['backup']), 'data_apart');
-  assert.match(found.do, /^give one of its volumes another name: photoncloud-ctl edit service backup; or copy the data to one node/);
+  assert.match(found.advice, /^give one of its volumes another name: photoncloud-ctl edit service backup; or copy the data to one node/);
 });

@@ -62,7 +62,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
 }
 
 function begin(input: WhyInput): Why {
-  const answer: Why['answer'] = { wanted: [], is: [], blocked: [], next: [], history: [] };
+  const answer: Why['answer'] = { desired: [], actual: [], blocked: [], next: [], history: [] };
   const plans = new Map<number, ClusterPlan>();
   const planIn = (ms: number): ClusterPlan => {
     const { monotonicMs, nowMs } = input.snapshot;
@@ -81,7 +81,7 @@ function begin(input: WhyInput): Why {
     block: (
       what,
       { reason, details, message, ...reported },
-      { since = reported.since, retryAt = reported.retry_at, do: advice, about } = {},
+      { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
     ) => {
       if (answer.blocked.some((one) => one.what === what && one.reason === reason && one.why === message)) return;
       answer.blocked.push({
@@ -90,7 +90,7 @@ function begin(input: WhyInput): Why {
         why: message,
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
-        do: advice ?? adviceOn(reason, { signers, ...about }, details),
+        advice: advice ?? adviceOn(reason, { signers, ...about }, details),
       });
     },
     follow: (what, when) => {

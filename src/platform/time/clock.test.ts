@@ -15,8 +15,8 @@ test('timers fire in the order of their time, then of their creation, and their 
       const fired: { at: number; order: number; now: number }[] = [];
       for (const [order, at] of delays.entries()) clock.after(at, () => fired.push({ at, order, now: clock.monotonic() }));
       await clock.advance(20);
-      const wanted = delays.map((at, order) => ({ at, order, now: at })).sort((a, b) => a.at - b.at || a.order - b.order);
-      assert.deepEqual(fired, wanted);
+      const expected = delays.map((at, order) => ({ at, order, now: at })).sort((a, b) => a.at - b.at || a.order - b.order);
+      assert.deepEqual(fired, expected);
     }),
     { numRuns: 30 },
   );

@@ -91,8 +91,8 @@ class EtcdAccess implements StoreAccess {
 
   async plan(clients: readonly StoreClient[], options: { keepsMore: boolean }): Promise<StoreUserStep[]> {
     const found = await this.#read(clients);
-    const wanted = new Set(clients.map((client) => storeUser(this.#clusterId, client)));
-    const gone = nodesWithRoles(this.#clusterId, found.roles.keys()).filter((client) => !wanted.has(storeUser(this.#clusterId, client)));
+    const desired = new Set(clients.map((client) => storeUser(this.#clusterId, client)));
+    const gone = nodesWithRoles(this.#clusterId, found.roles.keys()).filter((client) => !desired.has(storeUser(this.#clusterId, client)));
     return [...stepsToGrant(this.#clusterId, clients, found, options), ...stepsToRevoke(this.#clusterId, gone, found)];
   }
 

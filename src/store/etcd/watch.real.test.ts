@@ -35,7 +35,7 @@ async function watch(store: Store, prefix: string): Promise<Heard> {
   return heard;
 }
 
-async function standing(store: Store, prefix: string): Promise<Heard> {
+async function openWatch(store: Store, prefix: string): Promise<Heard> {
   const heard = await watch(store, prefix);
   await waitFor(`the watch of ${prefix} to be confirmed`, () => heard.stands);
   return heard;
@@ -63,7 +63,7 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
     [
       'while it is open',
       async (store) => {
-        const other = await standing(store, 'other/');
+        const other = await openWatch(store, 'other/');
         other.cancel();
         assert.deepEqual(other.ends, [], 'a cancelled watch gets no end');
       },
@@ -80,7 +80,7 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
   for (const [what, cancel] of cases) {
     test(`${what} keeps the stream of the others`, () =>
       withStore(async (store) => {
-        const kept = await standing(store, `kept/${what}/`);
+        const kept = await openWatch(store, `kept/${what}/`);
         await cancel(store);
         await new Promise((resolve) => setTimeout(resolve, droppedAfterMs));
         assert.deepEqual(kept.ends, []);
@@ -92,7 +92,7 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
 
   test('receives no further events', () =>
     withStore(async (store) => {
-      const [heard, witness] = [await standing(store, 'late/'), await standing(store, 'late/')];
+      const [heard, witness] = [await openWatch(store, 'late/'), await openWatch(store, 'late/')];
       heard.cancel();
       await put(store, 'late/1');
       await waitFor('the event on the other watch', () => witness.keys.length === 1);
@@ -106,7 +106,7 @@ test('a client with only watches reports an unreachable store, and its return', 
   const contact = { silentMs: 1, onSilence: () => void (isSilent = true), onAnswer: () => void (isSilent = false) };
   const store = openEtcd({ endpoints: [proxy.endpoint], contact });
   t.after(() => Promise.all([store.close(), proxy.close()]));
-  await standing(store, 'alone/');
+  await openWatch(store, 'alone/');
   proxy.refuse(true);
   await waitFor('the report of the outage', () => isSilent);
   proxy.refuse(false);

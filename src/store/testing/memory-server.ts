@@ -99,10 +99,10 @@ export class MemoryServer {
     for (let at = this.#firstLogged(fromRevision); at < this.#log.length; at++) {
       const logged = this.#log[at];
       if (!logged) break;
-      const wanted = logged.events.filter((event) => covers(prefix, event.key));
-      if (wanted.length === 0) continue;
+      const covered = logged.events.filter((event) => covers(prefix, event.key));
+      if (covered.length === 0) continue;
       if (++revisions > most) return { events, upTo: events.at(-1)?.kv.modRevision ?? fromRevision - 1 };
-      events.push(...wanted);
+      events.push(...covered);
     }
     return { events, upTo: this.#revision };
   }

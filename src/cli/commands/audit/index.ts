@@ -25,15 +25,15 @@ export interface AuditFilter {
 export async function listAudit(context: Context, filter: AuditFilter): Promise<number> {
   const { since, actor, subject, action, limit } = filter;
   const sinceMs = since === undefined ? undefined : timeOf(since, context.clock.now());
-  const any = Object.values({ ...filter, limit: undefined }).every((wanted) => wanted === undefined);
+  const any = Object.values({ ...filter, limit: undefined }).every((requested) => requested === undefined);
   const atMs = (found: Found): number => parseTimestamp(recordOf(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
   const matches = (found: Found): boolean => {
     const record = recordOf(found);
     if (!record) return any;
     if (sinceMs !== undefined && atMs(found) < sinceMs) return false;
     // Records in which chains confirm each other are hidden, unless the operator asks for this action.
-    const wanted = action === undefined ? !isWitnessRecord(record) : record.action === action;
-    return wanted && names(record.actor, actor) && names(record.subject, subject);
+    const requested = action === undefined ? !isWitnessRecord(record) : record.action === action;
+    return requested && names(record.actor, actor) && names(record.subject, subject);
   };
   const all = await listKind(context, 'audit-record');
   if (all.length === 0) await checkExists(context);
@@ -63,9 +63,9 @@ function recordOf(found: Found): AuditRecord | undefined {
   return entryOf(found)?.record as AuditRecord | undefined;
 }
 
-/** Whether `wanted` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */
-function names(text: string, wanted: string | undefined): boolean {
-  return wanted === undefined || `/${text}/`.includes(`/${wanted}/`);
+/** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */
+function names(text: string, requested: string | undefined): boolean {
+  return requested === undefined || `/${text}/`.includes(`/${requested}/`);
 }
 
 const meanings: Record<Fault, string> = {

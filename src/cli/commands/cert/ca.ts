@@ -5,7 +5,7 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/security/ca-record.ts';
-import { judgeRotation, type Rotation } from '#plan/cluster/certificates/ca-rotation.ts';
+import { evaluateRotation, type Rotation } from '#plan/cluster/certificates/ca-rotation.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { listGenerations } from '#pki/ca/authority.ts';
 import { firstRecord, recordsOf } from '#pki/ca/authority-record.ts';
@@ -131,7 +131,7 @@ async function readRotation(
   const { snapshot } = await readSnapshot(context);
   // If the record is missing or invalid, `readValid` throws an error that explains it.
   const entry = snapshot.tables.authorities ?? (await readValid(context, 'ca', []));
-  return { entry, rotation: judgeRotation(createContext(snapshot), { finish }) };
+  return { entry, rotation: evaluateRotation(createContext(snapshot), { finish }) };
 }
 
 // ---------------------------------------------------------------- output

@@ -21,7 +21,7 @@ export async function listCertificates(context: Context, { expiringMs, name }: C
   const records = await readCertificateRecords(context);
   const held = certificateInventory(records, clock.now());
   const rows: Row[] = (name === undefined ? [...authorityRows(records), ...held] : certificatesNamed(held, name, clusterId))
-    .filter(({ former }) => former !== true)
+    .filter(({ previous }) => previous !== true)
     .filter(({ expires_at }) => expiringMs === undefined || (parseTimestamp(expires_at) ?? 0) <= clock.now() + expiringMs);
   if (rows.length === 0) await checkExists(context);
   if (output === 'json' || output === 'yaml') terminal.out(renderData(output, rows));
@@ -41,7 +41,7 @@ export async function listCertificates(context: Context, { expiringMs, name }: C
 }
 
 /** The certificate of a holder, or of a CA with its state in the cluster. */
-type Row = Omit<InventoryEntry, 'state' | 'former'> & { state: string; former?: boolean };
+type Row = Omit<InventoryEntry, 'state' | 'previous'> & { state: string; previous?: boolean };
 
 function authorityRows({ authorities }: CertificateRecords): Row[] {
   return (authorities?.authorities ?? []).map((authority) => {
@@ -61,9 +61,9 @@ export async function showCertificates(context: Context, name: string): Promise<
 }
 
 function describeCertificate(one: InventoryEntry, nowMs: number): string {
-  const { holder, node_id, former, fingerprint_sha256, ca_id, issued_at, expires_at, revocation, state } = one;
+  const { holder, node_id, previous, fingerprint_sha256, ca_id, issued_at, expires_at, revocation, state } = one;
   const place = node_id === undefined || holder.startsWith('node/') ? '' : ` on ${node_id}`;
-  const note = former ? ', a previous one' : '';
+  const note = previous ? ', a previous one' : '';
   const lines = [
     `${holder}${place}${note}`,
     `  fingerprint  ${fingerprint_sha256}`,

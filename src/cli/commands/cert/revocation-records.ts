@@ -12,9 +12,9 @@ export async function revocationWrites(context: Context, revoked: readonly Revok
   const writes = await Promise.all(
     revoked.map(async (record): Promise<Write[]> => {
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
-      const standing = found && (entryOf(found)?.record as RevokedCertificate | undefined);
-      const since = parseTimestamp(standing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
-      if (since <= (parseTimestamp(record.revoked_at) ?? 0) && (standing?.reissue === false || record.reissue !== false)) return [];
+      const existing = found && (entryOf(found)?.record as RevokedCertificate | undefined);
+      const since = parseTimestamp(existing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
+      if (since <= (parseTimestamp(record.revoked_at) ?? 0) && (existing?.reissue === false || record.reissue !== false)) return [];
       const expect = found ? (found.ok ? found.entry.modRevision : found.invalid.modRevision) : 0;
       return [{ key: keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256), value: encodeRecord(record), expect }];
     }),

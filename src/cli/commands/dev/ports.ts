@@ -42,7 +42,7 @@ export async function reservePorts(dir: string): Promise<{ ports: Ports; release
   const before = await readJson<Ports>(file);
   const { first, holder } = await reserveBlock(before?.services);
   try {
-    const { services: _former, ...programs }: Partial<Ports> & ProgramPorts = before ?? (await choosePorts(first));
+    const { services: _previous, ...programs }: Partial<Ports> & ProgramPorts = before ?? (await choosePorts(first));
     for (const port of Object.values<number>(programs)) if (!(await isFree(port))) throw portInUse(port);
     const ports: Ports = { ...programs, services: { from: first + programPortCount, to: first + blockSize - 1 } };
     await diskFiles.write(file, `${JSON.stringify(ports, undefined, 2)}\n`, 0o600);

@@ -5,7 +5,7 @@ import type { ClusterSection } from '#platform/config.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import { examine, type Topic, topics } from '#plan/doctor/doctor.ts';
+import { diagnose, type Topic, topics } from '#plan/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/doctor/facts.ts';
 import { type Finding, isKnown } from '#plan/doctor/finding.ts';
 import type { Context } from '#cli/context.ts';
@@ -48,7 +48,7 @@ export async function doctor(context: Context, asked: readonly string[], options
   ]);
   const store = await gatherStore(context, isKnown(agent) ? agent.value.nodeId : undefined);
   const facts = { nowMs: clock.now(), agent, store, ...(authorities && { authorities }) };
-  const findings = examine(facts, asked.length === 0 ? topics : (asked as Topic[]));
+  const findings = diagnose(facts, asked.length === 0 ? topics : (asked as Topic[]));
   terminal.out(output === 'json' || output === 'yaml' ? renderData(output, findings) : textOf(findings, terminal.colour));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }
@@ -75,10 +75,10 @@ const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;
 function textOf(findings: readonly Finding[], colour: boolean): string {
   const width = Math.max(...findings.map(({ check }) => check.length)) + 2;
   return findings
-    .flatMap(({ check, result, message, do: advice }, at) => {
+    .flatMap(({ check, result, message, advice }, at) => {
       const line = `${paint(result.toUpperCase(), tones[result], colour)}  ${check.padEnd(width)}${visible(message)}`;
       // Consecutive findings with the same advice print it once.
-      const again = advice === undefined || findings[at + 1]?.do === advice;
+      const again = advice === undefined || findings[at + 1]?.advice === advice;
       return again ? [line] : [line, `${' '.repeat(width + 6)}do: ${visible(advice)}`];
     })
     .map((line) => `${line}\n`)

@@ -89,11 +89,11 @@ async function unitOfAgent(configFile: string): Promise<{ name: string; killMode
 }
 
 async function agentPid(configFile: string): Promise<string | undefined> {
-  const wanted = resolve(configFile);
+  const desired = resolve(configFile);
   for (const { pid, line } of await processesGiven('photoncloud-agent')) {
     // The agent's argument may be relative to its working directory.
-    const near = relative(await readlink(`/proc/${pid}/cwd`).catch(() => '/'), wanted);
-    if ([wanted, near, `./${near}`].some((name) => line.includes(` ${name} `))) return pid;
+    const near = relative(await readlink(`/proc/${pid}/cwd`).catch(() => '/'), desired);
+    if ([desired, near, `./${near}`].some((name) => line.includes(` ${name} `))) return pid;
   }
   return undefined;
 }

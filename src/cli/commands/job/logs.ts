@@ -30,18 +30,18 @@ export async function jobLogs(context: Context, name: string, { task, follow }: 
   if (follow) return followLogs(context, run, printer);
   const found = await listKind(context, 'job-output', [run.service, run.run_id]);
   const entries = found.flatMap((one) => (one.ok && one.kind === 'job-output' ? [one.entry] : []));
-  const wanted = entries.filter(({ record }) => isOutputOf(run, record) && (task === undefined || record.task === String(task)));
-  wanted.sort((a, b) => Number(a.record.task) - Number(b.record.task));
+  const selected = entries.filter(({ record }) => isOutputOf(run, record) && (task === undefined || record.task === String(task)));
+  selected.sort((a, b) => Number(a.record.task) - Number(b.record.task));
   const { output, terminal } = context;
   if (output === 'json' || output === 'yaml')
     terminal.out(
       renderData(
         output,
-        wanted.map((entry) => documentOf('job-output', entry)),
+        selected.map((entry) => documentOf('job-output', entry)),
       ),
     );
-  else if (wanted.length === 0) terminal.err(`no output${isOver(run) ? '' : ' yet'}\n`);
-  else for (const { record } of wanted) printer.print(record, (run.tasks ?? []).length > 1);
+  else if (selected.length === 0) terminal.err(`no output${isOver(run) ? '' : ' yet'}\n`);
+  else for (const { record } of selected) printer.print(record, (run.tasks ?? []).length > 1);
   return exitCodes.done;
 }
 

@@ -17,7 +17,7 @@ const draining = 'draining';
 
 /** Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next report counts. */
 export function withIntent(node: Node, intent: Intent): Node {
-  const { intent: _former, ...rest } = node;
+  const { intent: _previous, ...rest } = node;
   const conditions = node.conditions ?? [];
   const marked = conditions.some(({ type }) => type === draining);
   const next: Node = { ...rest, ...(intent !== 'active' && { intent }) };

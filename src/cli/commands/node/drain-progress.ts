@@ -19,8 +19,8 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
   const condition = (node.conditions ?? []).find(({ type }) => type === 'draining');
   if (!condition) return { state: 'waiting', text: `waiting for a controller; ${leftText(tables, left)}` };
   // Without an agent, instances can't drain: the controller replaces them when the node counts as failed.
-  const away = (node.conditions ?? []).some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
-  if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${away}` };
+  const lost = (node.conditions ?? []).some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
+  if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}` };
   if (condition.reason !== 'done') return { state: 'waiting', text: 'no instance left; waiting for the controller to confirm' };
   return { state: 'done', text: `drained: ${emptyText(tables, nodeId)}` };
 }

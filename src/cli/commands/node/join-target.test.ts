@@ -173,8 +173,8 @@ async function hold(context: TestContext, node: string, services: string[]): Pro
   const subject = (kind: string, name: string) => `spiffe://photoncloud/demo/${kind}/${name}`;
   const common = { ca_id: 'issuing', expires_at: expires };
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.1', state: 'active' });
-  const former = [{ fingerprint_sha256: print(8), expires_at: expires }];
-  const binding = { subject: subject('node', node), last_rotated_at: since, fingerprint_sha256: print(9), former, ...common };
+  const previous = [{ fingerprint_sha256: print(8), expires_at: expires }];
+  const binding = { subject: subject('node', node), last_rotated_at: since, fingerprint_sha256: print(9), previous, ...common };
   await putAs(context, keyOf('demo', 'node-certificate', node), binding);
   for (const [at, service] of services.entries()) {
     const issued = { node_id: node, serial: '01', not_before: since, fingerprint_sha256: print(1000 + at), ...common };
@@ -188,9 +188,9 @@ test('deleting a node revokes all its certificates and removes its records, howe
     await hold(context, 'n', services);
     await hold(context, 'n-2', ['web']);
     // Already revoked, but the owner could still get a new certificate.
-    const standing = { fingerprint_sha256: '9'.padEnd(64, '0'), subject: 'spiffe://photoncloud/demo/node/n', reason: 'x' };
-    await putAs(context, keyOf('demo', 'revoked-certificate', standing.fingerprint_sha256), {
-      ...standing,
+    const existing = { fingerprint_sha256: '9'.padEnd(64, '0'), subject: 'spiffe://photoncloud/demo/node/n', reason: 'x' };
+    await putAs(context, keyOf('demo', 'revoked-certificate', existing.fingerprint_sha256), {
+      ...existing,
       revoked_at: since,
       until: expires,
     });

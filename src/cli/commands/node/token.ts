@@ -42,7 +42,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(replace && { replace }),
   });
-  if (node !== undefined) await warnOfStanding(context, node, replace);
+  if (node !== undefined) await warnOfExisting(context, node, replace);
   const write = { key: keyOf(clusterId, 'join-token', id), value: encodeRecord(record), expect: 0 };
   await commitAudited(context, { writes: [write] }, [{ action: 'token_created', subject: `token/${id}` }]);
   const token = `${id}.${secret}`;
@@ -60,7 +60,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
 }
 
 /** Only warns about an id in use, because the token may be for later. */
-async function warnOfStanding(context: Context, node: string, replace: boolean): Promise<void> {
+async function warnOfExisting(context: Context, node: string, replace: boolean): Promise<void> {
   const { alive, certified } = await readClaimedNode(context, node);
   const { err } = context.terminal;
   if (alive && (certified || !replace))

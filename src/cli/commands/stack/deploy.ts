@@ -38,12 +38,12 @@ export async function deployStack(context: Context, stack: string, options: Depl
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = await readStack(context, stack);
   const services = recordsOf<Service>(present.services);
-  const formerPorts = (image: string): number[] => portsOfImage(image, services);
-  const wanted = await readCompose({ ...options, stack, environment }, { env, terminal: context.terminal, formerPorts });
-  if (!wanted) return exitCodes.invalid;
-  const changes = await planChanges(context, manifestsOf(context, stack, wanted));
+  const previousPorts = (image: string): number[] => portsOfImage(image, services);
+  const desired = await readCompose({ ...options, stack, environment }, { env, terminal: context.terminal, previousPorts });
+  if (!desired) return exitCodes.invalid;
+  const changes = await planChanges(context, manifestsOf(context, stack, desired));
   refuseForeign(stack, changes);
-  const left = leftoversOf({ services, policies: recordsOf(present.policies) }, wanted, options);
+  const left = leftoversOf({ services, policies: recordsOf(present.policies) }, desired, options);
   const shown = humanContext(context);
   const isData = shown !== context;
   if (options.dryRun) {

@@ -52,7 +52,7 @@ function clusterIn(text: string): Record<string, unknown> {
 /** Sets fields in `[cluster]`. Replaces single lines, so that the rest of the text stays as it is. */
 export function withCluster(text: string, named: Named): string {
   const fields = Object.entries(named).filter(([, value]) => value !== undefined);
-  const wanted = { ...clusterIn(text), ...named };
+  const desired = { ...clusterIn(text), ...named };
   const lines = text === '' ? [] : text.replace(/\n$/, '').split('\n');
   const found = lines.findIndex((line) => /^\s*\[cluster\]/.test(line));
   if (found < 0) lines.push(...(lines.length > 0 ? [''] : []), '[cluster]');
@@ -62,14 +62,17 @@ export function withCluster(text: string, named: Named): string {
   const kept = section.filter((line) => !Object.keys(named).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''));
   lines.splice(from, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...kept);
   const next = `${lines.join('\n')}\n`;
-  if (isSame(next, wanted)) return next;
+  if (isSame(next, desired)) return next;
   // Editing lines failed, for example because a list spans several lines: writes the whole file again.
-  return stringify({ ...parse(text), cluster: Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined)) });
+  return stringify({ ...parse(text), cluster: Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)) });
 }
 
-function isSame(text: string, wanted: object): boolean {
+function isSame(text: string, desired: object): boolean {
   try {
-    return isDeepStrictEqual({ ...clusterIn(text) }, Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined)));
+    return isDeepStrictEqual(
+      { ...clusterIn(text) },
+      Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)),
+    );
   } catch {
     return false;
   }

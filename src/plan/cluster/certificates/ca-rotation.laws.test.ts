@@ -6,7 +6,7 @@ import fc from '#model/testing/fast-check.ts';
 import type { CertificateAuthorities, CertificateBinding } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { type AuthorityRecord, isRotating, rootIdOf, signingCa, trustedRoots, withGeneration } from '#plan/security/ca-record.ts';
-import { judgeRotation } from './ca-rotation.ts';
+import { evaluateRotation } from './ca-rotation.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { clusterId, ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
 
@@ -83,7 +83,7 @@ class Story {
   }
 
   finish(): void {
-    const rotation = judgeRotation(createContext(this.cluster.snapshot()), { finish: true });
+    const rotation = evaluateRotation(createContext(this.cluster.snapshot()), { finish: true });
     if (rotation?.waits.length === 0) this.write(rotation.next);
   }
 
@@ -139,7 +139,7 @@ class Story {
       last_rotated_at: timestamp(nowMs),
       fingerprint_sha256: String(this.cluster.revision).padStart(64, '0'),
       ...(before && {
-        former: [before, ...(before.former ?? [])]
+        previous: [before, ...(before.previous ?? [])]
           .slice(0, 16)
           .map(({ fingerprint_sha256, expires_at, ca_id }) => ({ fingerprint_sha256, expires_at, ca_id: ca_id ?? '' })),
       }),
@@ -173,7 +173,7 @@ test('living nodes always trust the signing CA and have certificates that others
         story.check();
       }
       for (let round = 0; isRotating(story.record); round++) {
-        assert.ok(round < 10, `not over: ${JSON.stringify(judgeRotation(createContext(story.cluster.snapshot()))?.waits)}`);
+        assert.ok(round < 10, `not over: ${JSON.stringify(evaluateRotation(createContext(story.cluster.snapshot()))?.waits)}`);
         for (const id of story.bundles.keys()) story.live(id);
         story.copy();
         story.work('nobody');

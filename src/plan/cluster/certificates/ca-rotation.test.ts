@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { type AuthorityRecord, withGeneration } from '#plan/security/ca-record.ts';
-import { judgeRotation } from './ca-rotation.ts';
+import { evaluateRotation } from './ca-rotation.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { eventsOfFindings, findingsOf } from '#plan/cluster/events.ts';
 import { clusterId, ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
@@ -39,7 +39,7 @@ class Rotating extends ModelCluster {
   }
 
   /** Issues a certificate to a node, or to a service on it. */
-  certify(nodeId: string, ca: string, days: number, former?: { ca: string; days: number }, service?: string): void {
+  certify(nodeId: string, ca: string, days: number, previous?: { ca: string; days: number }, service?: string): void {
     const at = (days: number): string => timestamp(this.nowMs + days * dayMs);
     const fingerprint = (ca: string): string =>
       Buffer.from(`${service ?? nodeId} ${ca}`)
@@ -51,7 +51,7 @@ class Rotating extends ModelCluster {
       ca_id: ca,
       expires_at: at(days),
       fingerprint_sha256: fingerprint(ca),
-      ...(former && { former: [{ fingerprint_sha256: fingerprint(former.ca), expires_at: at(former.days), ca_id: former.ca }] }),
+      ...(previous && { previous: [{ fingerprint_sha256: fingerprint(previous.ca), expires_at: at(previous.days), ca_id: previous.ca }] }),
     };
     if (service === undefined) this.put('node-certificate', { ...common, last_rotated_at: at(0) }, nodeId);
     else
@@ -73,7 +73,7 @@ class Rotating extends ModelCluster {
 
   /** Names of what the rotation waits for. */
   waits(finish = false): string[] {
-    return (judgeRotation(createContext(this.snapshot()), { finish })?.waits ?? []).map(({ who }) => who);
+    return (evaluateRotation(createContext(this.snapshot()), { finish })?.waits ?? []).map(({ who }) => who);
   }
 
   /** Applies the next step of the plan, if there is one. */
@@ -133,7 +133,7 @@ test('a root is trusted until all certificates below it are replaced, revoked or
   assert.deepEqual(cluster.waits(), ['node/n1', 'service/web on n1']);
   const [blocked] = cluster.plan().blocked.filter(({ reason }) => reason === 'ca_rotation');
   assert.equal(blocked?.retryAt, cluster.nowMs + 2 * dayMs);
-  const said = judgeRotation(createContext(cluster.snapshot()))?.waits.map(({ reason }) => reason);
+  const said = evaluateRotation(createContext(cluster.snapshot()))?.waits.map(({ reason }) => reason);
   assert.deepEqual(said, ['ca_certificate_pending', 'ca_certificate_valid']);
   cluster.pass(2 * 86_400);
   assert.deepEqual(cluster.waits(), ['node/n1']);
@@ -212,28 +212,28 @@ test('each step is reported once, and the size of the record is limited', () => 
   for (const id of ['n1', 'n2']) cluster.trust(id, 'root-b');
   const find = () => findingsOf(cluster.tables, { massLoss: false, lostCount: 0 });
   let before = find();
-  const told = (): string[] => {
+  const reported = (): string[] => {
     const now = find();
     const notes = eventsOfFindings(cluster.tables, before, now);
     before = now;
     return notes.map(({ reason, message }) => `${reason}: ${message}`);
   };
-  assert.deepEqual(told(), []);
+  assert.deepEqual(reported(), []);
   cluster.step();
-  assert.deepEqual(told(), ['ca_retired: the issuing CA ca-a no longer signs', 'ca_signing: the issuing CA ca-b signs now']);
+  assert.deepEqual(reported(), ['ca_retired: the issuing CA ca-a no longer signs', 'ca_signing: the issuing CA ca-b signs now']);
   cluster.step();
-  assert.deepEqual(told(), ['ca_retired: the root root-a is no longer trusted']);
+  assert.deepEqual(reported(), ['ca_retired: the root root-a is no longer trusted']);
   for (let more = 0; more < 20; more++) {
     cluster.pass(1);
     cluster.put('ca', withGeneration(cluster.authorities, generation(String(more), 'published', cluster.nowMs)));
     assert.match(
-      told()[0] ?? '',
+      reported()[0] ?? '',
       /^ca_published: the root root-\d+ is trusted now; the issuing CA ca-\d+ signs once every node trusts its root$/,
     );
     cluster.controller('one', `ca-${more}`);
     for (const id of ['n1', 'n2']) cluster.trust(id, `root-${more}`);
     assert.ok(cluster.step() && cluster.step());
-    told();
+    reported();
   }
   assert.equal(cluster.authorities.authorities.length, 16);
 });

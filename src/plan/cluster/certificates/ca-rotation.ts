@@ -35,7 +35,7 @@ export interface Rotation {
 }
 
 /** `finish` ignores unreachable nodes, and certificates that are replaced but have not expired. */
-export interface JudgeOptions {
+export interface RotationOptions {
   finish?: boolean;
 }
 
@@ -48,7 +48,7 @@ export function planAuthorities(context: PlanContext): void {
   if (broken) {
     context.blocked.push({ key: broken.key, ...explainReason(invalidReason(broken)) });
   }
-  const rotation = judgeRotation(context);
+  const rotation = evaluateRotation(context);
   if (!authorities || !rotation) return;
   const { step, to, waits, next } = rotation;
   if (waits.length === 0) {
@@ -65,11 +65,11 @@ export function planAuthorities(context: PlanContext): void {
 }
 
 /** The current rotation; undefined if there is none. */
-export function judgeRotation(context: PlanContext, options: JudgeOptions = {}): Rotation | undefined {
+export function evaluateRotation(context: PlanContext, options: RotationOptions = {}): Rotation | undefined {
   const record = context.snapshot.tables.authorities?.record;
   const next = record && nextCa(record);
   if (!record) return undefined;
-  return next ? judgeTrust(context, record, next, options) : judgeRenewal(context, record, options);
+  return next ? evaluateTrust(context, record, next, options) : evaluateRenewal(context, record, options);
 }
 
 function withState(
@@ -90,12 +90,14 @@ function withState(
 
 // ---------------------------------------------------------------- trust
 
-function judgeTrust(context: PlanContext, record: CertificateAuthorities, next: AuthorityRecord, { finish }: JudgeOptions): Rotation {
-  const former = record.authorities.filter((authority) => isIssuing(authority) && authority.state === 'signing').map(({ ca_id }) => ca_id);
-  const states = new Map<string, AuthorityRecord['state']>(former.map((id) => [id, 'retired']));
+function evaluateTrust(context: PlanContext, record: CertificateAuthorities, next: AuthorityRecord, { finish }: RotationOptions): Rotation {
+  const previous = record.authorities
+    .filter((authority) => isIssuing(authority) && authority.state === 'signing')
+    .map(({ ca_id }) => ca_id);
+  const states = new Map<string, AuthorityRecord['state']>(previous.map((id) => [id, 'retired']));
   return {
     step: 'trust',
-    from: former,
+    from: previous,
     to: next.ca_id,
     since: next.since,
     waits: [
@@ -152,14 +154,14 @@ interface Holding {
   issuedMs: number;
 }
 
-function judgeRenewal(context: PlanContext, record: CertificateAuthorities, options: JudgeOptions): Rotation | undefined {
+function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
   const signing = signingCa(record);
   const kept = signing && rootIdOf(record, signing);
   const roots = new Set(trustedRoots(record).map(({ ca_id }) => ca_id));
   // Without a signing CA, no replacement for the roots is known.
   if (!signing || kept === undefined || !roots.delete(kept) || roots.size === 0) return undefined;
   const issuing = record.authorities.filter(isIssuing).map((authority) => ({ id: authority.ca_id, rootId: rootIdOf(record, authority) }));
-  const standing = new Set(issuing.filter(({ rootId }) => rootId === kept).map(({ id }) => id));
+  const existing = new Set(issuing.filter(({ rootId }) => rootId === kept).map(({ id }) => id));
   return {
     step: 'renewal',
     from: issuing.filter(({ rootId }) => rootId !== undefined && roots.has(rootId)).map(({ id }) => id),
@@ -170,17 +172,17 @@ function judgeRenewal(context: PlanContext, record: CertificateAuthorities, opti
         const root = shows.find((id) => roots.has(id));
         return root === undefined ? undefined : explain('ca_store_outdated', { root });
       }),
-      ...inUse(context, standing, options.finish === true),
+      ...inUse(context, existing, options.finish === true),
     ],
     next: withState(record, new Map([...roots].map((id) => [id, 'retired'])), context.snapshot.nowMs),
   };
 }
 
-/** Nodes and services with valid certificates of CAs other than `standing`. */
-function inUse(context: PlanContext, standing: ReadonlySet<string>, finish: boolean): Waiting[] {
+/** Nodes and services with valid certificates of CAs other than `existing`. */
+function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
   const nowMs = provenMs(context.snapshot);
-  const isOld = ({ ca_id }: NamedCertificate): boolean => ca_id === undefined || !standing.has(ca_id);
+  const isOld = ({ ca_id }: NamedCertificate): boolean => ca_id === undefined || !existing.has(ca_id);
   const endOf = ({ expires_at, fingerprint_sha256 }: NamedCertificate): number => {
     const revoked = tables.revoked.get(fingerprint_sha256);
     const expiresMs = parseTimestamp(expires_at) ?? Number.POSITIVE_INFINITY;
@@ -208,12 +210,12 @@ function holdings({ snapshot }: PlanContext): Holding[] {
   const found: Holding[] = [];
   for (const [nodeId, { record }] of nodeBindings) {
     const issuedMs = parseTimestamp(record.last_rotated_at) ?? 0;
-    found.push({ who: `node/${nodeId}`, nodeId, certificates: [record, ...(record.former ?? [])], issuedMs });
+    found.push({ who: `node/${nodeId}`, nodeId, certificates: [record, ...(record.previous ?? [])], issuedMs });
   }
   for (const [service, row] of issued) {
     for (const [nodeId, { record }] of row) {
       const issuedMs = (parseTimestamp(record.not_before) ?? 0) + backdateMs;
-      found.push({ who: `service/${service} on ${nodeId}`, nodeId, certificates: [record, ...(record.former ?? [])], issuedMs });
+      found.push({ who: `service/${service} on ${nodeId}`, nodeId, certificates: [record, ...(record.previous ?? [])], issuedMs });
     }
   }
   return found.sort((a, b) => (a.who < b.who ? -1 : 1));

@@ -20,13 +20,13 @@ class Certified extends ModelCluster {
       ca_id: 'ca',
       expires_at: timestamp(expiresMs),
       fingerprint_sha256: fingerprint(name),
-      former: [{ fingerprint_sha256: fingerprint(`${name}-former`), expires_at: timestamp(expiresMs - dayMs) }],
+      previous: [{ fingerprint_sha256: fingerprint(`${name}-previous`), expires_at: timestamp(expiresMs - dayMs) }],
     };
     const rotated = { ...common, last_rotated_at: timestamp(this.nowMs) };
     if (service === undefined) return this.put('node-certificate', rotated, nodeId);
     const issued: IssuedCertificate = { ...common, node_id: nodeId, serial: '1', not_before: timestamp(this.nowMs) };
     this.put('issued-certificate', issued, service, nodeId);
-    const { former: _former, ...latest } = rotated;
+    const { previous: _previous, ...latest } = rotated;
     this.put('service-certificate', latest, service);
   }
 
@@ -71,7 +71,7 @@ test('the certificates of a deleted service, previous ones included, are revoked
   assert.deepEqual(cluster.look(3600), []);
   assert.deepEqual(
     cluster.revoked().map(({ fingerprint_sha256, reason, node_id }) => [fingerprint_sha256, reason, node_id]),
-    ['web@a', 'web@a-former'].map((name) => [fingerprint(name), 'service_removed', 'a']),
+    ['web@a', 'web@a-previous'].map((name) => [fingerprint(name), 'service_removed', 'a']),
   );
 });
 
@@ -118,7 +118,7 @@ test('on a deleted node a revoked certificate needs no change, and a planned rev
   cluster.certify('b');
   for (const [name, revoked_at] of [
     ['@b', now],
-    ['@b-former', later],
+    ['@b-previous', later],
   ] as const) {
     const record: RevokedCertificate = {
       fingerprint_sha256: fingerprint(name),

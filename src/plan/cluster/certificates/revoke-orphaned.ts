@@ -45,16 +45,16 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
   const isThere = (kind: 'node' | 'service', id: string): boolean =>
     tables[`${kind}s`].has(id) || tables.invalid.has(key(kind, id)) || (kind === 'service' && id === reservedService);
   for (const [nodeId, entry] of tables.nodeBindings)
-    judge(look, entry, isThere('node', nodeId) ? undefined : { reason: nodeDeleted, afterMs: deletedMs });
+    evaluate(look, entry, isThere('node', nodeId) ? undefined : { reason: nodeDeleted, afterMs: deletedMs });
   for (const [service, row] of tables.issued) {
     const nodes = nodesOf(tables, service);
     for (const [nodeId, entry] of row) {
-      if (!isThere('node', nodeId)) judge(look, entry, { reason: nodeDeleted, afterMs: deletedMs });
-      else if (nodes.has(nodeId)) judge(look, entry, undefined);
-      else if (!isThere('service', service)) judge(look, entry, { reason: 'service_removed', afterMs: deletedMs });
+      if (!isThere('node', nodeId)) evaluate(look, entry, { reason: nodeDeleted, afterMs: deletedMs });
+      else if (nodes.has(nodeId)) evaluate(look, entry, undefined);
+      else if (!isThere('service', service)) evaluate(look, entry, { reason: 'service_removed', afterMs: deletedMs });
       // The next run of the job may need it again.
-      else if (tables.services.get(service)?.record.kind === 'job') judge(look, entry, undefined);
-      else judge(look, entry, { reason: 'service_removed', afterMs: movedMs });
+      else if (tables.services.get(service)?.record.kind === 'job') evaluate(look, entry, undefined);
+      else evaluate(look, entry, { reason: 'service_removed', afterMs: movedMs });
     }
   }
   for (const [service, entry] of tables.bindings)
@@ -79,8 +79,8 @@ const ends = new WeakMap<Entry<CertificateBinding> | Entry<IssuedCertificate>, n
 function endOf(entry: Entry<CertificateBinding> | Entry<IssuedCertificate>): number {
   let end = ends.get(entry);
   if (end === undefined) {
-    const { expires_at, former = [] } = entry.record;
-    end = Math.max(...[expires_at, ...former.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0));
+    const { expires_at, previous = [] } = entry.record;
+    end = Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0));
     ends.set(entry, end);
   }
   return end;
@@ -91,7 +91,7 @@ interface Ownerless {
   afterMs: number;
 }
 
-function judge(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCertificate>, ownerless: Ownerless | undefined): void {
+function evaluate(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCertificate>, ownerless: Ownerless | undefined): void {
   const { monotonicMs } = look.snapshot;
   if (endOf(entry) < look.overMs) return forget(look, entry, 'it has expired');
   if (!ownerless) return;
@@ -106,12 +106,12 @@ function revoke(look: Look, entry: Entry<CertificateBinding> | Entry<IssuedCerti
   const isService = held.nodes.length === 0;
   // The service may be assigned to the node again, but a deleted node must join again.
   const writes = revocationsOf(held, { reason, by: 'controller', atMs, reissue: isService }).flatMap((record): RecordWrite[] => {
-    const standing = tables.revoked.get(record.fingerprint_sha256);
+    const existing = tables.revoked.get(record.fingerprint_sha256);
     const key = keyOf(tables.clusterId, 'revoked-certificate', record.fingerprint_sha256);
-    if (!standing) return [{ key, record, expect: 0 }];
-    const { revoked_at } = isRefused(standing.record, atMs) ? standing.record : record;
-    const next = { ...standing.record, revoked_at, ...(!isService && { reissue: false }) };
-    return sameJson(next, standing.record) ? [] : [replace(standing, next)];
+    if (!existing) return [{ key, record, expect: 0 }];
+    const { revoked_at } = isRefused(existing.record, atMs) ? existing.record : record;
+    const next = { ...existing.record, revoked_at, ...(!isService && { reissue: false }) };
+    return sameJson(next, existing.record) ? [] : [replace(existing, next)];
   });
   if (writes.length === 0) return forget(look, entry, 'it is no longer used, and already revoked');
   const { subject } = entry.record;

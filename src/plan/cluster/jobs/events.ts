@@ -18,7 +18,7 @@ export function runEvents({ action, tables }: { action: ClusterAction; tables: C
   const before = tables.jobRuns.get(after.service)?.get(after.run_id)?.record;
   const subject = { kind: 'job-run' as const, id: eventId('job-run', [after.service, after.run_id]), service: after.service };
   const notes: EventNote[] = [];
-  const add = (told: Explained): void => void notes.push({ ...subject, ...told });
+  const add = (explained: Explained): void => void notes.push({ ...subject, ...explained });
   if (!before) notes.push({ ...subject, ...explain('scheduled', { at: after.scheduled_at ?? after.created_at }), cause: action.reason });
   if (after.started_at !== undefined && before?.started_at === undefined)
     add(explain('run_started', { tasks: after.tasks?.length ?? 0, revision: after.revision }));

@@ -203,9 +203,9 @@ class Story {
     );
     for (const [task, some] of attempts) assert.ok(some.length === 1, `${task} runs ${some.length} times: ${JSON.stringify(some)}`);
     for (const run of this.runs()) {
-      const former = before.find((one) => one.run_id === run.run_id);
-      if (former && hasEnded(former)) assert.deepEqual(run, former, 'an ended run changed');
-      if (former || run.trigger !== 'schedule') continue;
+      const previous = before.find((one) => one.run_id === run.run_id);
+      if (previous && hasEnded(previous)) assert.deepEqual(run, previous, 'an ended run changed');
+      if (previous || run.trigger !== 'schedule') continue;
       const times = (this.made.get(run.run_id) ?? 0) + 1;
       this.made.set(run.run_id, times);
       assert.equal(times, 1, `${run.run_id} began twice`);

@@ -380,12 +380,12 @@ test("an attempt that waits too long for its engine is cancelled, but only if it
     // The image pull before that took long.
     cluster.pass(300);
     const reason = reasonFields(reasonOf('engine_unreachable', { problem: 'no answer' }));
-    const told = { ...first, ...reason, last_heartbeat: timestamp(cluster.nowMs), ...(begun && { container_id: 'c1' }) };
-    cluster.put('instance', told);
+    const reported = { ...first, ...reason, last_heartbeat: timestamp(cluster.nowMs), ...(begun && { container_id: 'c1' }) };
+    cluster.put('instance', reported);
     cluster.settle();
     cluster.pass(50);
     cluster.settle();
-    assert.deepEqual(cluster.instances('report')[0], told, 'it may pass yet');
+    assert.deepEqual(cluster.instances('report')[0], reported, 'it may pass yet');
     cluster.pass(10);
     cluster.settle();
     cluster.pass(5);
@@ -473,7 +473,7 @@ test('a job that becomes a service ends its runs first; a service that becomes a
   cluster.put('service', service);
   step(cluster);
   assert.equal(cluster.instances('report').length, 1);
-  assert.equal(cluster.status('report')?.blocked[0]?.reason, 'former_job');
+  assert.equal(cluster.status('report')?.blocked[0]?.reason, 'previous_job');
   cluster.settle();
   assert.deepEqual(
     cluster.instances('report').map(({ job, state }) => [job, state]),
@@ -513,16 +513,16 @@ test('each scheduled time starts a run, but only after the schedule was written'
 });
 
 test('after a time without a controller only the latest missed run starts, unless it is too old', () => {
-  for (const [awayS, within, expected] of [
+  for (const [outageS, within, expected] of [
     [600, 300, 1],
     [650, 20, 0],
   ] as const) {
     const cluster = clusterWith(jobOf({ schedule: { ...everyMinute, start_within_s: within } }));
     cluster.nowMs = Math.floor(cluster.nowMs / 60_000) * 60_000 + 1000;
-    cluster.pass(awayS);
+    cluster.pass(outageS);
     cluster.settle();
     const runs = [...(cluster.tables.jobRuns.get('report')?.values() ?? [])];
-    assert.equal(runs.length, expected, `away for ${awayS} s`);
+    assert.equal(runs.length, expected, `away for ${outageS} s`);
     if (expected === 1) assert.equal(runs[0]?.record.scheduled_at, timestamp(Math.floor(cluster.nowMs / 60_000) * 60_000));
   }
 });
@@ -579,9 +579,9 @@ test('forbid waits for the current run, allow does not, replace ends it first', 
     } else if (concurrency === 'allow') assert.equal(running.length, 2);
     else {
       assert.equal(running.length, 1);
-      const former = cluster.tables.jobRuns.get('report')?.get(first ?? '')?.record;
-      assert.deepEqual([former?.state, former?.ending], ['stopped', 'replaced']);
-      assert.equal(former?.message, `${running[0]?.run_id} replaces it`);
+      const previous = cluster.tables.jobRuns.get('report')?.get(first ?? '')?.record;
+      assert.deepEqual([previous?.state, previous?.ending], ['stopped', 'replaced']);
+      assert.equal(previous?.message, `${running[0]?.run_id} replaces it`);
     }
   }
 });

@@ -121,7 +121,7 @@ export function hasRuns(context: PlanContext, name: string): boolean {
 }
 
 /** A service that was a job: its runs end before its instances start. */
-export function planFormerJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
+export function planPreviousJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);
   const tasks = parts.instances.filter((view) => view.record.job !== undefined);
@@ -133,7 +133,7 @@ export function planFormerJob(context: PlanContext, entry: Entry<Service>): Serv
     forgetRuns(context, service.name, 'its service is no longer a job');
   else endRuns(context, service.name);
   const report = emptyReport(revisionOf(service));
-  const reason = explain('former_job');
+  const reason = explain('previous_job');
   report.blocked.push(reason);
   context.blocked.push({ key: entry.key, ...reason });
   return report;

@@ -103,9 +103,9 @@ function begin(context: PlanContext, entry: Entry<Service>, due: Due, active: re
   const { nowMs } = context.snapshot;
   const { name } = entry.record;
   const concurrency = scheduleOf(entry.record)?.concurrency;
-  const [former] = active;
-  if (former && concurrency === 'forbid') {
-    const reason = explain('run_under_way', { run: former.record.run_id, due: timestamp(due.due), until: timestamp(due.untilMs) });
+  const [previous] = active;
+  if (previous && concurrency === 'forbid') {
+    const reason = explain('run_under_way', { run: previous.record.run_id, due: timestamp(due.due), until: timestamp(due.untilMs) });
     report.blocked.push(reason);
     context.blocked.push({ key: entry.key, ...reason, retryAt: Math.max(due.untilMs, nowMs) + 1 });
     return;

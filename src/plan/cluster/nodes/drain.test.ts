@@ -85,12 +85,12 @@ test('a drain shows what delays each instance: no room elsewhere, a volume, a de
   of.putText(of.key('service', 'broken'), '{}');
   drain(of, 'a');
   of.settle();
-  const told = left(of, 'a').filter((line) => !line.startsWith('db'));
-  assert.match(told[0] ?? '', /^broken: the record of its service is invalid/);
-  assert.match(told[1] ?? '', /^data: .*: the data of data\/0 is there$/);
-  assert.match(told[2] ?? '', /^tied: none of 2 nodes fits: 1 does not take new instances, 1 does not meet /);
-  assert.match(told[3] ?? '', /^waiting: waits for nothing: there is no such service/);
-  assert.equal(told.length, 4);
+  const reported = left(of, 'a').filter((line) => !line.startsWith('db'));
+  assert.match(reported[0] ?? '', /^broken: the record of its service is invalid/);
+  assert.match(reported[1] ?? '', /^data: .*: the data of data\/0 is there$/);
+  assert.match(reported[2] ?? '', /^tied: none of 2 nodes fits: 1 does not take new instances, 1 does not meet /);
+  assert.match(reported[3] ?? '', /^waiting: waits for nothing: there is no such service/);
+  assert.equal(reported.length, 4);
   assert.deepEqual(conditionOf(of, 'a')?.details, { left: 4 });
 });
 

@@ -72,7 +72,7 @@ function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Tim
   const view: NodeView = { id, entry, health: 'alive', state, intent, machine, livenessRevision: liveness?.modRevision ?? 0 };
   if (invalid.nodes.has(id) || invalid.liveness.has(id)) view.health = 'unknown';
   else if (liveness) view.health = entry ? 'alive' : 'doubt';
-  else judgeAbsent(snapshot, invalid, timings, view);
+  else evaluateAbsent(snapshot, invalid, timings, view);
   const sinceMs = liveness ? undefined : snapshot.memory.absentSinceMs.get(id);
   if (sinceMs !== undefined && sinceMs > snapshot.memory.leaderSinceMs) view.lostSinceMs = sinceMs;
   return view;
@@ -91,7 +91,7 @@ function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'st
   return { state, intent: state === 'draining' && !ours ? 'draining' : intentOf(node) };
 }
 
-function judgeAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
+function evaluateAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
   const { memory, monotonicMs } = snapshot;
   const settledMs = memory.leaderSinceMs + 2000 * timings.lease_s;
   const served = view.state === 'active' || view.state === 'draining';
@@ -109,7 +109,7 @@ function judgeAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: 
 }
 
 /** Whether the agent of a node is gone, temporarily or for good. */
-export function isAway({ health }: NodeView): boolean {
+export function isAbsent({ health }: NodeView): boolean {
   return health === 'lost' || health === 'failed';
 }
 

@@ -11,7 +11,7 @@ import { absent, planAction, type PlanContext, replace } from '#plan/cluster/con
 import { leftOnNodes } from './drain.ts';
 import { sameJson } from '#plan/shared/json-equal.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
-import { isAway, lostAtMs, type NodeView } from './node-health.ts';
+import { isAbsent, lostAtMs, type NodeView } from './node-health.ts';
 import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/cluster/status.ts';
 
 /** Conditions that the controller writes; all others belong to the agent and stay. */
@@ -41,7 +41,7 @@ export function planNodes(context: PlanContext): void {
   for (const broken of context.invalid.nodes.values()) {
     context.blocked.push({ key: broken.key, ...explain('invalid_record', { key: broken.key }) });
   }
-  if (context.nodes.known.some(isAway)) markLost(context);
+  if (context.nodes.known.some(isAbsent)) markLost(context);
 }
 
 function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): void {
@@ -58,16 +58,16 @@ function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>
   const state = stateOf(node, record);
   const own = ownConditions(context, node, entry, left);
   const before = record.conditions ?? [];
-  const standing = withoutEarlierLoss(context, node, before);
-  const mine = keepSince(standing, own, timestamp(context.snapshot.nowMs));
-  const conditions = mergeConditions(standing, mine, (type) => controllerConditions.has(type));
+  const existing = withoutEarlierLoss(context, node, before);
+  const mine = keepSince(existing, own, timestamp(context.snapshot.nowMs));
+  const conditions = mergeConditions(existing, mine, (type) => controllerConditions.has(type));
   const next: Node = { ...record };
   if (state !== undefined && state !== record.state) next.state = state;
   if (node.intent === 'draining' && record.intent !== 'draining') next.intent = 'draining';
   if (!sameJson(conditions, before)) next.conditions = conditions;
   if (sameJson(next, record)) return;
-  const away = node.health === 'failed' ? absent(context, node) : [];
-  planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], away);
+  const lost = node.health === 'failed' ? absent(context, node) : [];
+  planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
 }
 
 /**
@@ -99,7 +99,7 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
   const conditions = unknownFieldConditions(entry).slice(0, 16);
   const massLoss = massLossCondition(context);
   if (massLoss && node.health === 'doubt' && node.livenessRevision === 0) conditions.push(massLoss);
-  if (isAway(node)) {
+  if (isAbsent(node)) {
     const seenMs = lostAtMs(node, context.snapshot);
     const lost = explain('liveness_absent', { node: node.id });
     conditions.push({ type: 'node_lost', ...lost, ...(seenMs !== undefined && { since: timestamp(seenMs) }) });
@@ -134,6 +134,6 @@ function markLost(context: PlanContext): void {
 function onLostNodes({ nodes, snapshot }: PlanContext): Entry<ServiceInstance>[] {
   const found: Entry<ServiceInstance>[] = [];
   for (const row of snapshot.tables.instances.values())
-    for (const entry of row.values()) if (isAway(nodes.get(entry.record.node_id))) found.push(entry);
+    for (const entry of row.values()) if (isAbsent(nodes.get(entry.record.node_id))) found.push(entry);
   return found.sort((a, b) => (a.key < b.key ? -1 : 1));
 }

@@ -62,13 +62,13 @@ export class ClusterUsage {
   }
 
   #add({ memory, tables }: ClusterSnapshot, name: string, recalled: readonly Assignment[] = []): void {
-    const standing = [...(tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record);
+    const existing = [...(tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record);
     const instances = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
     const isAssigned = ({ instance_id, node_id, service }: ServiceInstance): boolean => {
       const key = keyOf(tables.clusterId, 'assignment', node_id, service, instance_id);
       return tables.assignments.get(service)?.has(key) === true || memory.recall.assignments.has(key);
     };
-    const held: Held = { assignments: [...standing, ...recalled], instances: instances.filter((record) => !isAssigned(record)) };
+    const held: Held = { assignments: [...existing, ...recalled], instances: instances.filter((record) => !isAssigned(record)) };
     for (const record of held.assignments) this.#addAssignment(tables, record);
     for (const record of held.instances) this.#addInstance(tables, record);
     this.#services.set(name, held);

@@ -115,8 +115,8 @@ export const filters = {
       const { cpu_millicores: cpu = 0, memory_bytes: memory = 0 } = capacity;
       return reasonOf('capacity_short', {
         node: use.view.id,
-        ...(lacksCpu(use, request) && { cpu, cpu_free: cpu - use.cpu, cpu_wanted: request.resources.cpu_millicores }),
-        ...(lacksMemory(use, request) && { memory, memory_free: memory - use.memory, memory_wanted: request.resources.memory_bytes }),
+        ...(lacksCpu(use, request) && { cpu, cpu_free: cpu - use.cpu, cpu_requested: request.resources.cpu_millicores }),
+        ...(lacksMemory(use, request) && { memory, memory_free: memory - use.memory, memory_requested: request.resources.memory_bytes }),
       });
     },
     relax: (search) => changeRequest(search, { resources: {} }),
@@ -222,12 +222,12 @@ function portsNeeded(use: NodeUse, { driver, meshMode, ownPorts, service, upstre
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
 
-function lacksCpu({ cpu, node }: NodeUse, { resources: { cpu_millicores: wanted } }: PlacementRequest): boolean {
+function lacksCpu({ cpu, node }: NodeUse, { resources: { cpu_millicores: desired } }: PlacementRequest): boolean {
   const all = node.capacity?.cpu_millicores;
-  return all !== undefined && wanted !== undefined && cpu + wanted > all;
+  return all !== undefined && desired !== undefined && cpu + desired > all;
 }
 
-function lacksMemory({ memory, node }: NodeUse, { resources: { memory_bytes: wanted } }: PlacementRequest): boolean {
+function lacksMemory({ memory, node }: NodeUse, { resources: { memory_bytes: desired } }: PlacementRequest): boolean {
   const all = node.capacity?.memory_bytes;
-  return all !== undefined && wanted !== undefined && memory + wanted > all;
+  return all !== undefined && desired !== undefined && memory + desired > all;
 }

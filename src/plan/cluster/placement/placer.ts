@@ -190,10 +190,10 @@ export class Placer {
   }
 
   #compare(a: Candidate, b: Candidate, request: PlacementRequest): number {
-    const { resources: wanted } = request;
+    const { resources: requested } = request;
     return (
       this.#compareSpread(a, b, request) ||
-      leftOver(a.use, wanted) - leftOver(b.use, wanted) ||
+      leftOver(a.use, requested) - leftOver(b.use, requested) ||
       a.use.instances - b.use.instances ||
       tieOf(a.use, this.#seed) - tieOf(b.use, this.#seed)
     );
@@ -242,10 +242,10 @@ function tieOf(use: NodeUse, seed: number): number {
 }
 
 /** Share of the node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources, all nodes are equal. */
-function leftOver(use: NodeUse, wanted: Resources): number {
+function leftOver(use: NodeUse, requested: Resources): number {
   let left = 0;
   const { cpu_millicores: cpu, memory_bytes: memory } = use.node.capacity ?? {};
-  if (wanted.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - wanted.cpu_millicores) / cpu : 1;
-  if (wanted.memory_bytes !== undefined) left += memory ? (memory - use.memory - wanted.memory_bytes) / memory : 1;
+  if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
+  if (requested.memory_bytes !== undefined) left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
   return left;
 }

@@ -62,7 +62,7 @@ test('the last known ports of a broken assignment stay reserved', () => {
 
 const fixed = (replicas: number) =>
   serviceOf('fixed', { replicas, run: { image: 'app:1', host_port: 20_004 }, placement: { max_per_node: 1 } });
-const wanted = {
+const desired = {
   web: (replicas: number) => serviceOf('web', { replicas, upstreams: [{ service: 'db' }] }),
   bare: (replicas: number) => serviceOf('bare', { replicas, mesh_mode: 'none' }),
   called: (replicas: number) => serviceOf('called', { replicas, upstreams: [{ service: 'web', bind: 20_006 }] }),
@@ -71,7 +71,7 @@ const wanted = {
 
 type Change = (cluster: ModelCluster) => void;
 
-const service = fc.constantFrom(...(Object.keys(wanted) as (keyof typeof wanted)[]));
+const service = fc.constantFrom(...(Object.keys(desired) as (keyof typeof desired)[]));
 const node = fc.constantFrom('a', 'b', 'c');
 const nodeFields = fc.record(
   {
@@ -88,7 +88,7 @@ const change: fc.Arbitrary<Change> = fc.oneof(
     arbitrary: fc.tuple(service, fc.nat(5)).map(
       ([name, replicas]): Change =>
         (cluster) =>
-          cluster.put('service', wanted[name](replicas)),
+          cluster.put('service', desired[name](replicas)),
     ),
   },
   {
@@ -138,7 +138,7 @@ const change: fc.Arbitrary<Change> = fc.oneof(
     arbitrary: fc.nat(20).map(
       (at): Change =>
         (cluster) => {
-          const all = Object.keys(wanted).flatMap((name) => cluster.assignments(name));
+          const all = Object.keys(desired).flatMap((name) => cluster.assignments(name));
           const one = all[at % all.length];
           if (one) cluster.putText(cluster.key('assignment', one.node_id, one.service, one.instance_id), '{');
         },

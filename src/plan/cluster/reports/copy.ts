@@ -31,12 +31,12 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: IsTake
     policy: _policy,
     ingress_revision: _revision,
     trusted_cas: _cas,
-    conditions: standing = [],
+    conditions: existing = [],
     ...rest
   } = record;
   const isOwn = (type: string): boolean => !controllerConditions.has(type);
   const merged = mergeConditions(
-    standing,
+    existing,
     conditions.filter(({ type }) => isOwn(type)),
     isOwn,
   );

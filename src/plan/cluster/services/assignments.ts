@@ -210,11 +210,11 @@ interface Caller {
 function upstreamBind({ use, shared, addr, service }: Caller, called: string, fixed: number | undefined): number | undefined {
   const has = shared.upstreams.get(called);
   const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
-  const wanted = fixed ?? stays;
+  const preferred = fixed ?? stays;
   let bind: number | undefined;
-  if (wanted !== undefined && mayShare(use, service, addr, wanted)) {
-    holdShared(use, shared, addr, wanted);
-    bind = wanted;
+  if (preferred !== undefined && mayShare(use, service, addr, preferred)) {
+    holdShared(use, shared, addr, preferred);
+    bind = preferred;
   } else if (fixed === undefined) bind = allocateShared(use, shared, addr);
   if (bind === undefined) return has;
   shared.upstreams.set(called, bind);

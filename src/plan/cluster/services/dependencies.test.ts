@@ -89,7 +89,7 @@ test('a service that depends on a job waits until the last requested run has suc
   cluster.put('service', job);
   cluster.put('service', serviceOf('web', { after: ['migrate'] }));
   // The controller does not create the job's runs here: the test writes them.
-  const told = (...runs: Partial<JobRun>[]): string | undefined => {
+  const reported = (...runs: Partial<JobRun>[]): string | undefined => {
     for (const [at, run] of runs.entries()) {
       const record: JobRun = { service: 'migrate', run_id: `r${at}`, trigger: 'operator', created_at: `2026-12-01T00:00:0${at}Z`, ...run };
       cluster.put('job-run', record, 'migrate', record.run_id);
@@ -97,11 +97,11 @@ test('a service that depends on a job waits until the last requested run has suc
     const { blocked } = cluster.plan();
     return blocked.find(({ reason, key }) => reason === 'waiting_for_dependency' && key.endsWith('/web'))?.message;
   };
-  assert.equal(told(), 'waits for migrate: the job has not run yet');
-  assert.equal(told({ state: 'running' }), 'waits for migrate: its run r0 has not ended yet');
-  assert.equal(told({ state: 'failed' }), 'waits for migrate: its last run, r0, failed');
-  assert.equal(told({ state: 'succeeded' }, { state: 'stopped' }), 'waits for migrate: its last run, r1, was stopped');
-  assert.equal(told({ state: 'failed' }, { state: 'succeeded' }), undefined);
+  assert.equal(reported(), 'waits for migrate: the job has not run yet');
+  assert.equal(reported({ state: 'running' }), 'waits for migrate: its run r0 has not ended yet');
+  assert.equal(reported({ state: 'failed' }), 'waits for migrate: its last run, r0, failed');
+  assert.equal(reported({ state: 'succeeded' }, { state: 'stopped' }), 'waits for migrate: its last run, r1, was stopped');
+  assert.equal(reported({ state: 'failed' }, { state: 'succeeded' }), undefined);
 });
 
 test('services in a dependency cycle report it; services that only wait for them do not', () => {
@@ -111,15 +111,15 @@ test('services in a dependency cycle report it; services that only wait for them
   cluster.put('service', serviceOf('c', { after: ['a'] }));
   cluster.put('service', serviceOf('web', { after: ['a'] }));
   cluster.settle();
-  const told = (service: string): unknown =>
+  const reported = (service: string): unknown =>
     cluster.status(service)?.conditions.find(({ type }) => type === 'dependency_cycle')?.details?.['services'];
-  assert.deepEqual(told('a'), ['a', 'b', 'c', 'a']);
-  assert.deepEqual(told('c'), ['c', 'a', 'b', 'c']);
-  assert.equal(told('web'), undefined);
+  assert.deepEqual(reported('a'), ['a', 'b', 'c', 'a']);
+  assert.deepEqual(reported('c'), ['c', 'a', 'b', 'c']);
+  assert.equal(reported('web'), undefined);
   assert.equal(waitOf(cluster, 'web'), 'waits for a: it has no ready instance');
   cluster.put('service', serviceOf('b'));
   cluster.settle();
-  assert.equal(told('a'), undefined);
+  assert.equal(reported('a'), undefined);
   for (const service of ['a', 'b', 'c', 'web']) assert.equal(cluster.status(service)?.ready, 1, service);
 });
 

@@ -35,9 +35,9 @@ export function restoreOrphan(context: PlanContext, orphan: Entry<Assignment>): 
 
 export function deleteOrphan(context: PlanContext, orphan: Entry<Assignment>): void {
   const node = context.nodes.get(orphan.record.node_id);
-  const isAway = node.health === 'failed' || node.health === 'new';
-  const reason = isAway ? `its instance is deleted, and node ${node.id} has no agent` : 'its instance is deleted';
-  planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAway ? absent(context, node) : []);
+  const isAbsent = node.health === 'failed' || node.health === 'new';
+  const reason = isAbsent ? `its instance is deleted, and node ${node.id} has no agent` : 'its instance is deleted';
+  planAction(context, 'assignment_delete', orphan.key, reason, [remove(orphan)], isAbsent ? absent(context, node) : []);
 }
 
 /** The deleted record as this controller last saw it, or else rebuilt from the assignment. */

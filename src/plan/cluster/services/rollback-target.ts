@@ -3,7 +3,7 @@ import { revisionOf } from '#model/digest.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
 
 /** The previous revision of an incomplete rollout, else the newest other revision that did not fail. `revisions`: newest first. */
-export function formerRevision(
+export function previousRevision(
   service: Service,
   revisions: readonly ServiceRevision[],
   status: ServiceStatus | undefined,

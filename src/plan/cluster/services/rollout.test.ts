@@ -227,8 +227,8 @@ test('a pause persists without replicas, and with a broken or lost status or rev
   for (const lose of ['break', 'delete'] as const) {
     for (const kind of ['service-status', 'revision'] as const) {
       const cluster = start();
-      const former = cluster.instances('web')[0]?.revision ?? '';
-      const key = cluster.key(kind, 'web', ...(kind === 'revision' ? [former] : []));
+      const previous = cluster.instances('web')[0]?.revision ?? '';
+      const key = cluster.key(kind, 'web', ...(kind === 'revision' ? [previous] : []));
       if (lose === 'break') cluster.putText(key, '{');
       else cluster.delete(key);
       pass(cluster, 20);

@@ -50,7 +50,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
     notePorts(context, view, record);
     return;
   }
-  const next = wanted(context, entry, view, assignment, digest);
+  const next = desiredAssignment(context, entry, view, assignment, digest);
   if (!next || sameJson(next, record)) {
     current.set(assignment, { service: entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
     notePorts(context, view, record);
@@ -73,7 +73,7 @@ function notePorts(context: PlanContext, view: InstanceView, assignment: Assignm
 }
 
 /** The updated assignment; undefined if a cheap test shows that it is up to date. */
-function wanted(
+function desiredAssignment(
   context: PlanContext,
   entry: Entry<Service>,
   view: InstanceView,

@@ -215,11 +215,12 @@ export class ModelCluster {
       this.put('instance', { ...record, state: 'gone', exit_code: exitCode, ended_at: timestamp(this.nowMs) });
       return;
     }
-    const wanted: ServiceInstance['state'] = assignment.desired !== 'running' ? 'gone' : this.becomesReady(record) ? 'ready' : record.state;
-    if (record.state === wanted && record.last_heartbeat !== undefined) return;
+    const desired: ServiceInstance['state'] =
+      assignment.desired !== 'running' ? 'gone' : this.becomesReady(record) ? 'ready' : record.state;
+    if (record.state === desired && record.last_heartbeat !== undefined) return;
     const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
-    const kept = record.state === wanted ? reasonFieldsOf(record) : {};
-    this.put('instance', { ...rest, ...kept, state: wanted, last_heartbeat: timestamp(this.nowMs) });
+    const kept = record.state === desired ? reasonFieldsOf(record) : {};
+    this.put('instance', { ...rest, ...kept, state: desired, last_heartbeat: timestamp(this.nowMs) });
   }
 
   /** Copies the agents' reports, like the controller before each plan. */
@@ -239,7 +240,7 @@ export class ModelCluster {
       this.pass(1);
     }
     const left = this.plan().actions.map((action) => `${action.kind} ${action.key}: ${action.reason}`);
-    assert.fail(`not settled after ${limit} rounds; still wanted:\n${left.join('\n')}`);
+    assert.fail(`not settled after ${limit} rounds; still desired:\n${left.join('\n')}`);
   }
 
   instances(service: string): ServiceInstance[] {

@@ -122,7 +122,7 @@ class ScriptRun {
       const before = cluster.revision;
       const { actions, blocked } = cluster.plan();
       const done = actions.filter((action) => cluster.apply(action));
-      if (done.length > 0) output.push(`${(cluster.nowMs - this.#startMs) / 1000}s`, ...done.flatMap((action) => this.#told(action)));
+      if (done.length > 0) output.push(`${(cluster.nowMs - this.#startMs) / 1000}s`, ...done.flatMap((action) => this.#reported(action)));
       cluster.runAgents();
       const isSoon = blocked.some(({ retryAt = Number.POSITIVE_INFINITY }) => retryAt < cluster.nowMs + 5000);
       if (cluster.revision === before && !isSoon) return output.length > 0 ? output : ['nothing to do'];
@@ -131,7 +131,7 @@ class ScriptRun {
     return assert.fail(`not settled after ${mostRounds} rounds:\n${output.slice(-20).join('\n')}`);
   }
 
-  #told({ key, kind, reason, writes }: ClusterAction): string[] {
+  #reported({ key, kind, reason, writes }: ClusterAction): string[] {
     const own = writes.find((write) => write.key === key)?.record;
     const others = writes.filter((write) => write.key !== key && !isImplied(write)).map((write) => writeText(write));
     const more = others.length === 0 ? '' : ` [${others.join(', ')}]`;

@@ -56,14 +56,14 @@ test('a root counts as trusted if the bundle has it and every sidecar has read i
 });
 
 test('the bundle follows only a trusted store, and is never emptied', () => {
-  const wanted = (snapshot: NodeSnapshot): string[] =>
+  const desired = (snapshot: NodeSnapshot): string[] =>
     planTrust(snapshot).actions.flatMap((action) => ('roots' in action ? action.roots : []));
   const behind = node(['fingerprint-a'], serves('fingerprint-a'));
-  assert.deepEqual(wanted(behind), ['fingerprint-a', 'fingerprint-b']);
-  assert.deepEqual(wanted({ ...behind, trustLevel: 'frozen' }), []);
+  assert.deepEqual(desired(behind), ['fingerprint-a', 'fingerprint-b']);
+  assert.deepEqual(desired({ ...behind, trustLevel: 'frozen' }), []);
   const nobody = of(generation('a', 'retired', 'retired'));
-  assert.deepEqual(wanted({ ...behind, trust: { record: nobody, bundle: ['fingerprint-a'] } }), []);
-  assert.deepEqual(wanted({ ...behind, trust: { record: undefined, bundle: ['fingerprint-a'] } }), []);
+  assert.deepEqual(desired({ ...behind, trust: { record: nobody, bundle: ['fingerprint-a'] } }), []);
+  assert.deepEqual(desired({ ...behind, trust: { record: undefined, bundle: ['fingerprint-a'] } }), []);
 });
 
 test('certificates of a previous CA are replaced in order; without trust in that CA the node must join again', () => {

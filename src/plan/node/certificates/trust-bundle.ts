@@ -12,11 +12,11 @@ export const trustKey = 'trust';
 /** Adds published roots and removes retired ones. */
 export function planTrust({ trust, trustLevel }: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
-  const wanted = (trust?.record ? trustedRoots(trust.record) : []).map(({ fingerprint_sha256 }) => fingerprint_sha256);
-  if (trustLevel !== 'trusted' || !trust || wanted.length === 0 || isSame(wanted, trust.bundle)) return steps;
-  const isNew = wanted.some((fingerprint) => !trust.bundle.includes(fingerprint));
+  const desired = (trust?.record ? trustedRoots(trust.record) : []).map(({ fingerprint_sha256 }) => fingerprint_sha256);
+  if (trustLevel !== 'trusted' || !trust || desired.length === 0 || isSame(desired, trust.bundle)) return steps;
+  const isNew = desired.some((fingerprint) => !trust.bundle.includes(fingerprint));
   const reason = isNew ? 'another root is published' : 'a root is retired';
-  steps.actions.push({ kind: 'trust_roots', key: trustKey, roots: wanted, reason });
+  steps.actions.push({ kind: 'trust_roots', key: trustKey, roots: desired, reason });
   return steps;
 }
 

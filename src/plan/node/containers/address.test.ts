@@ -106,9 +106,9 @@ test('an address is free, stays over passes, and does not depend on the order of
     { minLength: 1, maxLength: 12 },
   );
   fc.assert(
-    fc.property(ids, ids, fc.boolean(), (planned, standing, tiny) => {
+    fc.property(ids, ids, fc.boolean(), (planned, existing, tiny) => {
       const bridge = { ...network(), ...(tiny && { subnet: '10.210.0.0/28' }) };
-      const units = standing.map((id, at) =>
+      const units = existing.map((id, at) =>
         unit(`old-${id}`, { state: at % 2 === 0 ? 'running' : 'exited', address: `10.210.0.${at + 2}` }),
       );
       const change = { networks: { known: true, value: [bridge] } } as const;

@@ -6,7 +6,7 @@ import { addressOfNumber, numberOfAddress } from '#model/address.ts';
 import type { Assignment, InstancePort } from '#model/generated.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
-import { containerNetworkOf, driverOf, meshWanted } from '#plan/node/service-addresses.ts';
+import { containerNetworkOf, driverOf, needsMesh } from '#plan/node/service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { parseSubnet, sizeOf } from '#plan/shared/subnet.ts';
 import type { Unit, UnitNetwork } from '#plan/shared/unit.ts';
@@ -112,7 +112,7 @@ export function isPublished(
   network: UnitNetwork | undefined,
   hostPort: number | undefined,
 ): boolean {
-  return hostPort !== undefined || !meshWanted(snapshot, assignment) || network?.bridge === undefined;
+  return hostPort !== undefined || !needsMesh(snapshot, assignment) || network?.bridge === undefined;
 }
 
 export interface AppEndpoint {

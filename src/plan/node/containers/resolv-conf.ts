@@ -4,7 +4,7 @@
 import type { Assignment, Run } from '#model/generated.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { mayHaveNames } from '#plan/node/packet-filter/packet-filter.ts';
-import { meshWanted, networkOf } from '#plan/node/service-addresses.ts';
+import { needsMesh, networkOf } from '#plan/node/service-addresses.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { dockerDns, type Unit, type UnitSpec } from '#plan/shared/unit.ts';
 
@@ -84,7 +84,7 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
     const { instance_id: id, run = {}, service } = assignment;
     const unit = units.find(({ labels }) => labels.service === service && labels.instance === id);
     if (unit?.state !== 'running' || unit.resolvConf !== undefined || unit.dns?.includes(names.dns)) return false;
-    return networkOf(snapshot, service)?.bridge !== undefined && meshWanted(snapshot, assignment) && !hasOwn(run);
+    return networkOf(snapshot, service)?.bridge !== undefined && needsMesh(snapshot, assignment) && !hasOwn(run);
   };
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }

@@ -23,7 +23,7 @@ export function afterProbe(
   health: ResolvedHealth,
   nowMs: number,
 ): ProbeState {
-  const { reason: _former, timeoutMs: _timeout, ...kept } = state;
+  const { reason: _previous, timeoutMs: _timeout, ...kept } = state;
   const probes = state.probes + 1;
   if (result.ok) {
     const passes = state.passes + 1;

@@ -7,7 +7,7 @@ import type { Unit } from '#plan/shared/unit.ts';
 import { runKey } from './health.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/node/snapshot.ts';
 
-export type HookStep = { do: 'call'; unit: string; target: HookTarget } | { do: 'wait' } | { do: 'nothing' };
+export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };
 
 const defaultTimeoutS = 10;
 
@@ -19,12 +19,12 @@ export function hookStep(
 ): HookStep {
   const { pre_stop: hook } = work.assignment;
   const app = appEndpoint(work);
-  if (!hook || !app || unit.state !== 'running') return { do: 'nothing' };
+  if (!hook || !app || unit.state !== 'running') return { action: 'nothing' };
   const call = hooks.get(work.name);
   const run = runKey(unit);
-  if (call?.unit === run) return { do: call.over ? 'nothing' : 'wait' };
+  if (call?.unit === run) return { action: call.over ? 'nothing' : 'wait' };
   const timeoutMs = 1000 * (hook.timeout_s ?? defaultTimeoutS);
-  return { do: 'call', unit: run, target: { addr: app.addr, port: app.port, path: hook.path, timeoutMs } };
+  return { action: 'call', unit: run, target: { addr: app.addr, port: app.port, path: hook.path, timeoutMs } };
 }
 
 /** Why the `pre_stop` call of an instance failed; undefined if it did not. */

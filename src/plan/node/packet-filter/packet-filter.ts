@@ -9,7 +9,7 @@ import { shortened } from '#model/unit-names.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { controlAddress, driverOf, localAddress, meshWanted, networkOf, portOf } from '#plan/node/service-addresses.ts';
+import { controlAddress, driverOf, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { type LocalCaller, type NamedPort, type PrivatePort, type SidecarPort, tableText } from './rules.ts';
@@ -151,7 +151,7 @@ function rulesOf(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
 }
 
 function withSidecar(snapshot: NodeSnapshot): Assignment[] {
-  return [...snapshot.assignments, ...snapshot.leaving].filter((one) => meshWanted(snapshot, one));
+  return [...snapshot.assignments, ...snapshot.leaving].filter((one) => needsMesh(snapshot, one));
 }
 
 /** Processes that the agent runs and that have a sidecar. */

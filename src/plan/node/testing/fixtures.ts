@@ -84,7 +84,7 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
       isolation: 'node',
       files: new Map(),
       certificates: new Map(),
-      formerCertificates: new Map(),
+      previousCertificates: new Map(),
       keptCertificates: new Set(),
       barred: new Map(),
       bundleFile: '/bundle.pem',
@@ -193,7 +193,7 @@ function meshAfter(mesh: NodeSnapshot['mesh'], action: NodeAction): Partial<Node
       const files = { certFile: `/${fingerprint}/cert.pem`, keyFile: `/${fingerprint}/key.pem` };
       return {
         certificates: withEntry(mesh.certificates, action.service, { fingerprint, state: 'good', notAfter: shortestDay * 2, ...files }),
-        ...(previous !== undefined && { formerCertificates: withEntry(mesh.formerCertificates, action.service, [previous]) }),
+        ...(previous !== undefined && { previousCertificates: withEntry(mesh.previousCertificates, action.service, [previous]) }),
       };
     }
     case 'write_mesh_config':
@@ -204,10 +204,10 @@ function meshAfter(mesh: NodeSnapshot['mesh'], action: NodeAction): Partial<Node
         ...(action.keeps
           ? { keptCertificates: new Set([...mesh.keptCertificates, action.service]) }
           : { certificates: withEntry(mesh.certificates, action.service, undefined) }),
-        formerCertificates: withEntry(mesh.formerCertificates, action.service, undefined),
+        previousCertificates: withEntry(mesh.previousCertificates, action.service, undefined),
       };
     case 'prune_certificates':
-      return { formerCertificates: withEntry(mesh.formerCertificates, action.service, undefined) };
+      return { previousCertificates: withEntry(mesh.previousCertificates, action.service, undefined) };
     case 'start_sidecar':
       return processes(action.process, { state: 'running' });
     case 'stop_sidecar':
@@ -240,14 +240,14 @@ function caddyAfter(action: NodeAction): Partial<NodeSnapshot['caddy']> {
 export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
   const moved = { ...snapshot, nowMs: snapshot.nowMs + byMs, monotonicMs: snapshot.monotonicMs + byMs };
   const work = localInstancesOf(moved);
-  const wanted = {
+  const desired = {
     environment: '',
     appAddr: '',
     assignments: [...moved.assignments],
     broken: [...moved.broken],
     leaving: [...moved.leaving],
   };
-  const { leaving } = withoutGone(wanted, work, moved.monotonicMs);
+  const { leaving } = withoutGone(desired, work, moved.monotonicMs);
   return { ...moved, leaving, memory: remember(moved, work, new Map(), () => 0.5) };
 }
 

@@ -29,7 +29,7 @@ export interface Pass {
 }
 
 /** Previous instances of the slot in which an instance starts. */
-interface Former {
+interface Previous {
   /** They may still run, but must end. */
   ending: InstanceView[];
   gone: InstanceView[];
@@ -40,25 +40,25 @@ interface Former {
 /** Starts an instance in a slot, or reports what it waits for. */
 export function start(pass: Pass, slot: number, reason: string): void {
   const { managed } = pass;
-  const former = formerOf(managed, slot);
-  if (former.pinned?.gone) pass.deletedBySuccessor.add(former.pinned);
+  const previous = previousOf(managed, slot);
+  if (previous.pinned?.gone) pass.deletedBySuccessor.add(previous.pinned);
   if (waitsForBudget(pass) || waitsForDependency(pass, slot)) return;
   const home = homeFor(managed, slot);
-  if (lacksRecord(pass, slot, home) || waitsForFormer(pass, slot, former)) return;
-  const place = findPlace(pass, slot, former, home);
+  if (lacksRecord(pass, slot, home) || waitsForPrevious(pass, slot, previous)) return;
+  const place = findPlace(pass, slot, previous, home);
   if (!place) return;
   managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
   pass.budget.starts--;
-  for (const view of former.gone) pass.deletedBySuccessor.add(view);
-  create(managed, slot, place, former, reason);
+  for (const view of previous.gone) pass.deletedBySuccessor.add(view);
+  create(managed, slot, place, previous, reason);
 }
 
-function formerOf({ parts }: ManagedService, slot: number): Former {
-  const former = parts.instances.filter((view) => view.record.slot === slot);
+function previousOf({ parts }: ManagedService, slot: number): Previous {
+  const previous = parts.instances.filter((view) => view.record.slot === slot);
   return {
-    ending: former.filter((view) => view.isEnding && !view.gone && !view.staysAsIs),
-    gone: former.filter((view) => view.gone && !view.staysAsIs),
-    pinned: former.find((view) => !view.failedWithNode && view.record.pinned && view.node.entry),
+    ending: previous.filter((view) => view.isEnding && !view.gone && !view.staysAsIs),
+    gone: previous.filter((view) => view.gone && !view.staysAsIs),
+    pinned: previous.find((view) => !view.failedWithNode && view.record.pinned && view.node.entry),
   };
 }
 
@@ -80,9 +80,9 @@ export function waitsForDependency({ blocked, managed }: Pass, slot: number): bo
 /** Where the instance must run because of its volumes. */
 function homeFor({ context, decision, parts, service }: ManagedService, slot: number): SharedHome | undefined {
   const { run } = decision.target.spec;
-  const former = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node));
+  const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node));
   // An instance without an assignment is assumed to use the same volumes.
-  const place = former && { node: former.node.id, run: former.assignment?.record.run ?? run };
+  const place = previous && { node: previous.node.id, run: previous.assignment?.record.run ?? run };
   return dataHomeOf(context, { service: service.name, slot, run }, place);
 }
 
@@ -112,7 +112,7 @@ function lacksRecord({ blocked, managed }: Pass, slot: number, home: SharedHome 
 }
 
 /** Whether an instance of the slot must end first: it uses the same data, or the service requests this order. */
-function waitsForFormer(pass: Pass, slot: number, { ending }: Former): boolean {
+function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boolean {
   const { blocked, managed } = pass;
   const rival = managed.parts.instances.find((view) => view.record.slot === slot && sharesData(managed, view));
   if (!rival && !(managed.update.order === 'stop-first' && ending.some(exists))) return false;
@@ -158,7 +158,7 @@ interface Place {
 }
 
 /** Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports of that one. */
-function findPlace(pass: Pass, slot: number, { gone, pinned }: Former, home: SharedHome | undefined): Place | undefined {
+function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: SharedHome | undefined): Place | undefined {
   const { context, decision, service } = pass.managed;
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
   return withoutAssignments(context.fleet(), assignments, () => {
@@ -230,7 +230,7 @@ function portsFreeAt({ snapshot }: PlanContext): number | undefined {
 
 // ---------------------------------------------------------------- records
 
-function create(managed: ManagedService, slot: number, { ports, use }: Place, { gone, pinned }: Former, reason: string): void {
+function create(managed: ManagedService, slot: number, { ports, use }: Place, { gone, pinned }: Previous, reason: string): void {
   const { context, decision, service } = managed;
   const { target } = decision;
   const version = service.metadata?.['version'];

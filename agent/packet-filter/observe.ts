@@ -3,7 +3,7 @@
 // The caller must: call close().
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';

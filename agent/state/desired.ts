@@ -11,7 +11,7 @@ import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withoutGone } from '#plan/node/memory.ts';
 import type { TrustLevel } from '#plan/node/snapshot.ts';
 import type { Driver } from '#plan/shared/unit.ts';

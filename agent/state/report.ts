@@ -10,7 +10,7 @@ import type { RecordByKind } from '#model/kinds.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import {
   conditionsOf,
   previousReport,

@@ -6,7 +6,7 @@ import type { Assignment } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf } from '#plan/node/packet-filter/packet-filter.ts';

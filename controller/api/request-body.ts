@@ -13,6 +13,7 @@ import {
   type RefusalsReport,
   type VolumeReport,
 } from '#api/protocol.ts';
+import { isObject } from '#model/json.ts';
 
 const usualBytes = 16_384;
 const longestImage = 512;
@@ -104,10 +105,6 @@ export function readRefusals(body: Buffer): RefusalsReport['refusals'] {
     if (!isObject(one)) throw new PhotonError('invalid_argument', 'every entry of refusals must be an object');
     return check(one, refusalFields, ['service', 'reason', 'count']) as unknown as RefusalsReport['refusals'][number];
   });
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function parse(body: Buffer): Fields {

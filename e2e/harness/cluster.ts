@@ -14,6 +14,7 @@ import { type RunningEtcd, startStore } from './servers/etcd.ts';
 import { commandOf } from './programs.ts';
 import { type Identity, readRecord, readStore, revokeLease, type Stored } from './records.ts';
 import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
+import { isObject } from '#model/json.ts';
 
 /** The longest lease that a controller accepts. */
 const longLeaseS = 300;
@@ -151,8 +152,8 @@ function toml(value: Record<string, unknown>): string {
   const tables: string[] = [];
   for (const [key, entry] of Object.entries(value)) {
     if (entry === undefined) continue;
-    if (typeof entry === 'object' && entry !== null && !Array.isArray(entry)) {
-      tables.push(`[${key}]\n${toml(entry as Record<string, unknown>)}`);
+    if (isObject(entry)) {
+      tables.push(`[${key}]\n${toml(entry)}`);
     } else lines.push(`${key} = ${JSON.stringify(entry)}`);
   }
   return [...lines, ...tables].join('\n');

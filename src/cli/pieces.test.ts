@@ -8,7 +8,8 @@ import { parse } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import type { Event, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { kinds } from '#model/kinds.ts';
-import { describeDifference, differences, same } from './apply/diff.ts';
+import { describeDifference, differences } from './apply/diff.ts';
+import { sameJson } from '#model/json.ts';
 import { age, parseDuration } from './output/duration.ts';
 import { isAbout, parseSubject } from './output/events.ts';
 import { allKinds, documentKind, findKind, kindOf, parseIds, parseWholeIds } from './kind.ts';
@@ -114,7 +115,7 @@ test('differences name each change, and are empty exactly if two values are equa
     );
   fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
-      assert.equal(differences(a, b).length === 0, same(a, b));
+      assert.equal(differences(a, b).length === 0, sameJson(a, b));
       assert.deepEqual(differences(a, structuredClone(a)), []);
     }),
   );

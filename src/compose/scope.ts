@@ -5,6 +5,7 @@ import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
 import { type Fields, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
+import { isObject } from '#model/json.ts';
 
 export interface Project {
   /** Part of the names of volumes and images, as with Docker. */
@@ -45,10 +46,6 @@ export function joinPieces(a: unknown, b: unknown): unknown {
   const joined = new Map(Object.entries(a));
   for (const [name, value] of Object.entries(b)) joined.set(name, joined.has(name) ? joinPieces(joined.get(name), value) : value);
   return Object.fromEntries(joined);
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 0.001, s: 1, m: 60, h: 3600 }));

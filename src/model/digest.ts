@@ -3,12 +3,13 @@
 import { createHash } from 'node:crypto';
 import { extraPortsOf, healthOf, resolveRun } from './defaults.ts';
 import type { Service } from './generated.ts';
+import { isObject } from './json.ts';
 
 /** JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(value, (_key, part: unknown) => {
-    if (part === null || typeof part !== 'object' || Array.isArray(part)) return part;
-    const source = part as Record<string, unknown>;
+    if (!isObject(part)) return part;
+    const source = part;
     // No prototype, so that `__proto__` is an ordinary key.
     const sorted: Record<string, unknown> = Object.create(null);
     for (const key of Object.keys(source).sort()) sorted[key] = source[key];

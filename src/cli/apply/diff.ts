@@ -1,5 +1,5 @@
 // Compares two JSON values field by field.
-import { canonicalJson } from '#model/digest.ts';
+import { isObject, ownField, sameJson } from '#model/json.ts';
 import { childPath, show } from '#model/validation/problem.ts';
 
 export interface Difference {
@@ -13,29 +13,15 @@ export interface Difference {
 
 /** Differences in the order of the fields. Lists of equal length are compared entry by entry, others as a whole. */
 export function differences(before: unknown, after: unknown, path = '$'): Difference[] {
-  if (same(before, after)) return [];
+  if (sameJson(before, after)) return [];
   if (Array.isArray(before) && Array.isArray(after) && before.length === after.length) {
     return before.flatMap((part, at) => differences(part, after[at], childPath(path, at)));
   }
   if (isObject(before) && isObject(after)) {
     const names = [...new Set([...Object.keys(before), ...Object.keys(after)])];
-    return names.flatMap((name) => differences(own(before, name), own(after, name), childPath(path, name)));
+    return names.flatMap((name) => differences(ownField(before, name), ownField(after, name), childPath(path, name)));
   }
   return [{ path, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
-}
-
-function own(value: Record<string, unknown>, name: string): unknown {
-  return Object.hasOwn(value, name) ? value[name] : undefined;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return value !== null && typeof value === 'object' && !Array.isArray(value);
-}
-
-/** Whether two values are equal as JSON; the order of keys does not matter. */
-export function same(a: unknown, b: unknown): boolean {
-  if (a === undefined || b === undefined) return a === b;
-  return canonicalJson(a) === canonicalJson(b);
 }
 
 /** One line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */

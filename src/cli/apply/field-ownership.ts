@@ -3,7 +3,7 @@
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { timestamp } from '#model/time.ts';
-import { same } from './diff.ts';
+import { sameJson } from '#model/json.ts';
 
 /**
  * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but
@@ -116,7 +116,7 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
       const owner = ownerOf(kind, name, facts);
       if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(desired, name))) continue;
       if (owner === 'first' && !Object.hasOwn(existing, name)) continue;
-      if (Object.hasOwn(desired, name) && !same(desired[name], existing[name]))
+      if (Object.hasOwn(desired, name) && !sameJson(desired[name], existing[name]))
         notes.push(`$.${name} is ignored: it belongs to the ${owner === 'first' ? 'controller' : owner}`);
       if (Object.hasOwn(existing, name)) desired[name] = existing[name];
       else delete desired[name];
@@ -178,5 +178,5 @@ function keepRollout(desired: Fields, current: Fields): void {
 function stamp(desired: Fields, current: Fields | undefined, nowMs: number): void {
   if (desired['updated_at'] !== undefined) return;
   const { updated_at: before, ...rest } = current ?? {};
-  desired['updated_at'] = current && before !== undefined && same(rest, desired) ? before : timestamp(nowMs);
+  desired['updated_at'] = current && before !== undefined && sameJson(rest, desired) ? before : timestamp(nowMs);
 }

@@ -1,9 +1,7 @@
 // Recognizes files of Docker Compose, Kubernetes and Nomad, so that the error can show what to write instead.
-type Fields = Readonly<Record<string, unknown>>;
+import { isObject } from '#model/json.ts';
 
-function isObject(value: unknown): value is Fields {
-  return value !== null && typeof value === 'object' && !Array.isArray(value);
-}
+type Fields = Readonly<Record<string, unknown>>;
 
 function hasImage(value: unknown): boolean {
   return isObject(value) && ('image' in value || 'build' in value);

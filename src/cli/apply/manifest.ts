@@ -14,6 +14,7 @@ import { completed } from './field-ownership.ts';
 import { describeForeign } from './foreign-manifest.ts';
 import { findKind, isJobName, isOperatorKind, kindOf, nameOf, writerOf } from '#cli/kind.ts';
 import { scheduleProblems } from './schedule-check.ts';
+import { isObject } from '#model/json.ts';
 
 export interface Source {
   file: string;
@@ -158,10 +159,10 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
   const { value } = piece;
   const foreign = describeForeign(value);
   if (foreign !== undefined) return refuse([], '', foreign);
-  if (value === null || typeof value !== 'object' || Array.isArray(value)) {
+  if (!isObject(value)) {
     return refuse([], '', `$ must be an object such as {kind: Service, …}; found ${JSON.stringify(value)?.slice(0, 80)}`);
   }
-  const fields = value as Record<string, unknown>;
+  const fields = value;
   const kind = kindIn(fields, options, (message) => refuse(['kind'], '', message));
   if (!kind) return undefined;
   const { mod_revision: readAt, ...named } = fields;

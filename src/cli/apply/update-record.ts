@@ -8,7 +8,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { updateRecord } from '#store/update.ts';
 import type { Context } from '#cli/context.ts';
 import { commitChange } from '#cli/commands/audit/chain.ts';
-import { same } from './diff.ts';
+import { sameJson } from '#model/json.ts';
 import { nameOf } from '#cli/kind.ts';
 import { entryOf, type Found, listKind, notFound, readOne, renderData } from '#cli/output/records.ts';
 
@@ -47,7 +47,7 @@ export async function changeRecord<K extends Kind>(
       if (!kv || !parsed) throw notFound(context, kind, ids, all);
       const current = validOf(parsed, kind, ids).record;
       const next: AnyRecord = change(current);
-      if (same(current, next)) return { keep: true };
+      if (sameJson(current, next)) return { keep: true };
       const checked = validateRecord(kind, next, { unknownFields: 'keep' });
       if (!checked.ok) {
         const problems = checked.problems.map(({ path, message }) => `${path} ${message}`).join('; ');

@@ -13,7 +13,8 @@ import { commitChange } from '#cli/commands/audit/chain.ts';
 import { addWarnings } from './warnings.ts';
 import type { Context } from '#cli/context.ts';
 import { testWrite } from '#cli/write-access.ts';
-import { type Difference, describeDifference, differences, same } from './diff.ts';
+import { type Difference, describeDifference, differences } from './diff.ts';
+import { isObject, sameJson } from '#model/json.ts';
 import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 import { checkExists } from '#cli/output/records.ts';
@@ -103,7 +104,7 @@ function decide(
 
 /** Whether two records differ only in the order of keys, or in defaults that one of them omits. */
 function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord): boolean {
-  return base !== undefined && same(withoutDefaults(kind, base), withoutDefaults(kind, desired));
+  return base !== undefined && sameJson(withoutDefaults(kind, base), withoutDefaults(kind, desired));
 }
 
 /** The current record of a key; if it is invalid, its valid fields. */
@@ -113,8 +114,7 @@ function existingRecord({ clusterId }: Context, kv: KeyValue, kind: Kind): { rec
   try {
     const raw: unknown = JSON.parse(kv.value);
     // A repair keeps the valid fields of controllers and agents.
-    if (raw !== null && typeof raw === 'object' && !Array.isArray(raw))
-      return { record: soundFields(kind, raw as Record<string, unknown>), valid: false };
+    if (isObject(raw)) return { record: soundFields(kind, raw), valid: false };
   } catch {
     // Not JSON: there are no fields to keep.
   }

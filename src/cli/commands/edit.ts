@@ -12,7 +12,8 @@ import { updateRecord } from '#store/update.ts';
 import { commitChange } from '#cli/commands/audit/chain.ts';
 import type { Context } from '#cli/context.ts';
 import { testWrite } from '#cli/write-access.ts';
-import { describeDifference, type Difference, differences, same } from '#cli/apply/diff.ts';
+import { describeDifference, type Difference, differences } from '#cli/apply/diff.ts';
+import { sameJson } from '#model/json.ts';
 import { completed } from '#cli/apply/field-ownership.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, writerOf } from '#cli/kind.ts';
 import { parseManifests } from '#cli/apply/manifest.ts';
@@ -108,7 +109,7 @@ async function writeEdit(
       const parsed = parseEntry(context.clusterId, kv);
       const current = parsed?.ok ? parsed.entry.record : undefined;
       const merged = whole(base && current ? mergeEdit(name, base, edited, current) : edited);
-      if (current && same(current, merged)) return { keep: true };
+      if (current && sameJson(current, merged)) return { keep: true };
       const checked = validateRecord(kind, merged, { unknownFields: 'keep' });
       if (!checked.ok)
         throw new PhotonError(
@@ -131,8 +132,8 @@ export function mergeEdit(name: string, base: AnyRecord, edited: AnyRecord, curr
   const merged: Fields = { ...theirs };
   const conflicts: Difference[] = [];
   for (const field of new Set([...Object.keys(was), ...Object.keys(mine)])) {
-    if (same(was[field], mine[field])) continue;
-    if (!same(was[field], theirs[field]) && !same(mine[field], theirs[field]))
+    if (sameJson(was[field], mine[field])) continue;
+    if (!sameJson(was[field], theirs[field]) && !sameJson(mine[field], theirs[field]))
       conflicts.push(...differences(was[field], theirs[field], `$.${field}`));
     if (Object.hasOwn(mine, field)) merged[field] = mine[field];
     else delete merged[field];

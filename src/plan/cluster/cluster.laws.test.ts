@@ -8,7 +8,7 @@ import type { Node, Service, ServiceInstance } from '#model/generated.ts';
 import type { ClusterAction } from './state/actions.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { planCluster } from './cluster.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { ModelCluster } from './testing/model-cluster.ts';
 import type { ClusterTables } from './state/snapshot.ts';
 

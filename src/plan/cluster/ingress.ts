@@ -12,7 +12,7 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from './state/actions.ts';
 import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import type { NodeView } from './nodes/node-health.ts';
 import type { ReportedCondition } from './status.ts';
 

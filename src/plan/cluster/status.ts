@@ -5,7 +5,7 @@ import type { Condition, ServiceStatus } from '#model/generated.ts';
 import { explain, type Explained, explainReason, type Reason, reasonOf } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, type PlanContext } from './context.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 
 /** With `since` if the condition is known to be older than its first report. */
 export type ReportedCondition = Omit<Condition, 'since'> & Partial<Pick<Condition, 'since'>>;

@@ -8,7 +8,7 @@ import { explain, type Explained, explainReason, reasonOfFailure, readReason, re
 import { timestamp } from '#model/time.ts';
 import { maySoonPass } from '#plan/shared/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/shared/event.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { lastWords } from './health/last-words.ts';
 import { hookProblem } from './health/pre-stop.ts';
 import { agentConditions } from './report.ts';

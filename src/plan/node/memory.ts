@@ -4,7 +4,7 @@
 import { containerAddresses } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { Assignment, IngressTable } from '#model/generated.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';

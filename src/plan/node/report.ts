@@ -19,7 +19,7 @@ import { timestamp } from '#model/time.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import { maySoonPass } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';

@@ -2,6 +2,7 @@
 // Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older than newer ones.
 import { clusterIn, parseKey } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
+import { isObject } from '#model/json.ts';
 
 /** Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its job ends. */
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };
@@ -44,7 +45,7 @@ export function withRaisedEpoch(text: string, nowMs: number): string {
   } catch {
     return text;
   }
-  if (typeof record !== 'object' || record === null || Array.isArray(record)) return text;
+  if (!isObject(record)) return text;
   const { epoch } = record as { epoch?: unknown };
   const before = Number.isSafeInteger(epoch) ? Number(epoch) : 0;
   return JSON.stringify({ ...record, epoch: Math.max(before + 1, Math.floor(nowMs / 1000)) });

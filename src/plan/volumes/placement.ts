@@ -7,7 +7,7 @@ import type { Assignment, Run, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { ServiceParts } from '#plan/cluster/services/instances.ts';

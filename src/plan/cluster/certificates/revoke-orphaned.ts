@@ -9,7 +9,7 @@ import { keyOf } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { isRefused, nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { provenMs } from '#plan/cluster/nodes/clock-skew.ts';

@@ -6,7 +6,7 @@ import fc from '#model/testing/fast-check.ts';
 import type { JobRun, Service, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { hasEnded } from './run.ts';
 import { ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
 import { Recalling } from '#plan/cluster/state/last-known.ts';

@@ -12,7 +12,7 @@ import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
 import { endInstance } from '#plan/cluster/services/ending.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { advanceAttempt } from './attempt.ts';
 import { beginStep, type JobPass, type Step, type Task, wake } from './step.ts';
 import { startTasks } from './task.ts';

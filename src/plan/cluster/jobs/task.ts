@@ -22,7 +22,7 @@ import {
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { type InstanceView, newInstanceId } from '#plan/cluster/services/instances.ts';
 import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { type JobPass, type Step, type Task, waitFor, wake } from './step.ts';
 
 /** Starts due tasks as long as there is room. */

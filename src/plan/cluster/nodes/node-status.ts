@@ -9,7 +9,7 @@ import { mergeConditions } from '#plan/shared/conditions.ts';
 import { clockCondition } from './clock-skew.ts';
 import { absent, planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { leftOnNodes } from './drain.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 import { isAbsent, lostAtMs, type NodeView } from './node-health.ts';
 import { keepSince, massLossCondition, type ReportedCondition, unknownFieldConditions } from '#plan/cluster/status.ts';

@@ -3,7 +3,7 @@
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { controllerConditions } from '#plan/cluster/nodes/node-status.ts';
 import { mergeConditions } from '#plan/shared/conditions.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
 
 const stage = { starting: 0, ready: 1, unhealthy: 1, draining: 2, gone: 3 } as const satisfies Record<ServiceInstance['state'], number>;

@@ -15,7 +15,7 @@ import {
   resolveRun,
 } from '#model/defaults.ts';
 import type { Assignment, InstancePort, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { type Driver, driverOf } from '#plan/shared/unit.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from '#plan/cluster/placement/node-usage.ts';
 

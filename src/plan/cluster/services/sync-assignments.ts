@@ -6,7 +6,7 @@ import type { Assignment, Service } from '#model/generated.ts';
 import { endingOf, healthNow, type InstanceSpec, managedAssignment, refreshed, specOf, withLocalPorts } from './assignments.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
 import type { RolloutDecision } from './rollout.ts';
 

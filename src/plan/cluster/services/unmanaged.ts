@@ -7,7 +7,7 @@ import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts
 import { explain, explainReason } from '#model/reasons.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
 import { type InstanceView, partsOf, type ServiceParts } from './instances.ts';
 import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';

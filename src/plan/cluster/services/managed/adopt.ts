@@ -7,7 +7,7 @@ import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts'
 import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
-import { sameJson } from '#plan/shared/json-equal.ts';
+import { sameJson } from '#model/json.ts';
 import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
 import type { InstanceView, ServiceParts } from '#plan/cluster/services/instances.ts';
 

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { canonicalJson } from './digest.ts';
+import { sameJson } from './json.ts';
+import fc from '#model/testing/fast-check.ts';
+
+test('two values are the same if and only if their canonical texts are', () => {
+  const key = fc.constantFrom('a', 'b', 'constructor', 'toString');
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 2 },
+      fc.constantFrom(null, 1, 'a'),
+      fc.array(tie('value'), { maxLength: 1 }),
+      fc.dictionary(key, fc.option(tie('value'), { nil: undefined }), { maxKeys: 2 }),
+    ),
+  }));
+  const law = fc.property(value, value, (a, b) => assert.equal(sameJson(a, b), canonicalJson(a) === canonicalJson(b)));
+  fc.assert(law, { numRuns: 2000, examples: [[{}, { constructor: 'a' }]] });
+});

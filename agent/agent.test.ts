@@ -1,7 +1,7 @@
 // Tests the real agent with a simulated machine and store.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Run, ServiceInstance } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';

@@ -2,7 +2,7 @@
 // e2e/scenarios/faults/steps.real.test.ts tests the same with real parts, as far as possible.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import { keyOf } from '#model/keys.ts';
 import type { NodeActionKind } from '#plan/node/snapshot.ts';

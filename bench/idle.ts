@@ -8,7 +8,7 @@ import { createController } from '#controller/controller.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Store } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import type { Node, Service, ServiceStatus } from '#model/generated.ts';

@@ -4,7 +4,7 @@
 import { ClusterView } from '#controller/cluster-view.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import { systemRandom } from '#platform/random.ts';
 import type { KeyValue, Store } from '#platform/ports.ts';

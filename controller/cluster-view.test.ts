@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { ServiceInstance } from '#model/generated.ts';

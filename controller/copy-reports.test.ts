@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';

@@ -22,7 +22,7 @@ import { debugPath } from '#api/debug-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Engine } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';

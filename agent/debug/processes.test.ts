@@ -7,7 +7,7 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { createProcessStarter, type LocalStarter } from '#agent/drivers/process/supervisor.ts';
 import type { DebugRequest } from '#api/debug-protocol.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { findProcess } from './processes.ts';

@@ -17,7 +17,7 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { createAgentMetrics } from '#agent/metrics.ts';
 import { runsAlready } from './already-running.ts';

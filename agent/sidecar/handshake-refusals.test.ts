@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { SidecarAdmin, Signer } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';

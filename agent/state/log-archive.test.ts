@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { timestamp } from '#model/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';

@@ -2,7 +2,7 @@ import { localInstancesOf } from '#plan/node/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { InstanceReport, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';

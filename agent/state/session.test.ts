@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { openSession, type Session } from './session.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 

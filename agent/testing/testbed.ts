@@ -1,6 +1,6 @@
 // For tests: a simulated machine and store, a client that acts as the controller, and runs of the real agent.
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { PhotonError } from '#model/errors.ts';

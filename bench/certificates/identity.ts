@@ -11,7 +11,7 @@ import { Worker } from 'node:worker_threads';
 import { createApi } from '#controller/api/server.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Store } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { encodeRecord } from '#model/entry.ts';

@@ -13,7 +13,7 @@ import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/au
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { openHttpsListener } from '#platform/net/https-listener.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { encodeRecord } from '#model/entry.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';

@@ -9,7 +9,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { recordsOf } from '#pki/ca/authority-record.ts';

@@ -53,7 +53,7 @@ export const shared = [
   ...background,
   ...['api', 'drivers/process'].map((name) => `agent/${name}/`),
   ...['http2', 'inbound', 'names', 'processes'].map((name) => `mesh-agent/${name}/`),
-  ...['chainfire', 'cli', 'platform'].map((name) => `src/${name}/`),
+  ...['chainfire', 'cli', 'ops', 'platform'].map((name) => `src/${name}/`),
   'agent/',
   'controller/',
   'mesh-agent/',

@@ -8,7 +8,7 @@ import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { type Controller, createController } from '#controller/controller.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Clock, Files, Random, Registries } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import { sha256Hex } from '#model/digest.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';

@@ -4,7 +4,7 @@ import { after, before, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { type ChainfireServer, startServer } from './server.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import type { Draft } from './wire/codec.ts';

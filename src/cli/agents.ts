@@ -22,9 +22,9 @@ import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
-import { silentLog } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Context } from '#cli/context.ts';
-import { listKind, readOne } from '#cli/output/records.ts';
+import { listKind, readOne } from '#ops/records/read.ts';
 
 /** An instance with output, as far as it must be known to read it. */
 export type LogOrigin = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;

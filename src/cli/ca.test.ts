@@ -10,7 +10,8 @@ import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { isRotating, nextCa, signingCa } from '#plan/security/ca-record.ts';
 import { createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
-import { putAs, testContext } from './testing/context.ts';
+import { testContext } from './testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { finishRotation, initCa, rotateCa, rotationStatus } from './commands/cert/ca.ts';
 import { init } from './commands/init.ts';
 

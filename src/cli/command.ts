@@ -1,12 +1,34 @@
 // Shared parts of the command line definitions.
+import { Argument, Option as TypedOption } from '@commander-js/extra-typings';
 import { type Command, Option } from 'commander';
 import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/kinds.ts';
 import type { Context, StoreContext } from './context.ts';
-import { parseDuration } from './output/duration.ts';
-import { parseWholeIds } from './kind.ts';
+import { parseDuration } from '#model/duration.ts';
+import { parseWholeIds } from '#ops/records/kinds.ts';
 
 const defaultWait = '5m';
+
+/**
+ * Turns a function into an action for commander: opens the store, calls the function with the typed arguments and options of its command,
+ * and closes the store. The function returns the exit code. `storeOf`: the store to use if the operator names none.
+ */
+export type Action = <A extends unknown[]>(
+  run: (context: Context, ...given: A) => Promise<number>,
+  storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
+) => (...given: A) => Promise<void>;
+
+/** An argument with the id of one record, such as `web` or `service/web`. */
+export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
+  return new Argument(usage).argParser((text) => idOf(kind, text));
+}
+
+/** `--wait [timeout]`; its value is in milliseconds. */
+export function waitFlag() {
+  return new TypedOption('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
+    .preset(defaultWait)
+    .argParser((text) => parseDuration(text, '--wait'));
+}
 
 export type Verb = (context: Context, args: string[], options: Record<string, unknown>) => Promise<number>;
 

@@ -1,10 +1,10 @@
 // The context of every verb: the store, the cluster, and the output.
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
-import type { Clock, Random, Store } from '#platform/ports.ts';
+import type { Clock, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { AuditChain } from '#store/audit/chain.ts';
+import type { OpContext } from '#ops/context.ts';
 import type { StoreOptions } from '#store/options.ts';
-import { explainDeniedWrite } from './write-access.ts';
+import { explainDeniedWrite } from '#ops/records/write-access.ts';
 
 export type OutputFormat = 'table' | 'wide' | 'json' | 'yaml';
 
@@ -29,19 +29,11 @@ export interface StoreContext {
   clock: Clock;
 }
 
-export interface Context extends StoreContext {
-  clusterId: string;
+export interface Context extends StoreContext, OpContext {
   /** The same context over another connection. The caller must close its `audit` and `store`. */
   over: (connection: StoreOptions) => Context;
   /** The current configuration file, or the default path if there is none. */
   configFile: string;
-  random: Random;
-  /** The operator's name in records: the user of the client certificate, or the one with a password, else `user@host`. */
-  operator: string;
-  /** For changes to access rights: see `commitAudited`. */
-  audit: AuditChain;
-  /** Fires on SIGINT and SIGTERM. */
-  signal: AbortSignal;
 }
 
 /** Limits the duration of each call. Watches have no limit. */

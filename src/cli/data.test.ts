@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
-import { putAs, type TestContext, testContext } from './testing/context.ts';
+import { type TestContext, testContext } from './testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { apply, diff } from './commands/apply.ts';
 import { remove } from './commands/delete.ts';
 

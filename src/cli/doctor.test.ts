@@ -17,7 +17,8 @@ import type { SpiffeIdentity } from '#pki/spiffe.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 import { servesOneUser } from './commands/doctor/store.ts';
-import { putAs, testContext } from './testing/context.ts';
+import { testContext } from './testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { runHere } from './testing/run.ts';
 import { doctor, storeOfAgent } from './commands/doctor/index.ts';
 

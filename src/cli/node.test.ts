@@ -5,7 +5,8 @@ import type { Condition, Node, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseManifests } from './apply/manifest.ts';
-import { putAs, type TestContext, testContext } from './testing/context.ts';
+import { type TestContext, testContext } from './testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { get } from './commands/get.ts';
 import { cordonNode, drainNode, uncordonNode } from './commands/node/cordon.ts';
 import { planChanges } from './apply/write.ts';
@@ -81,7 +82,7 @@ test('cordon, uncordon and drain change only the intent, and report if it is alr
   const json = testContext({ output: 'json' });
   await putAs(json, nodeKey, plain);
   await drainNode(json, 'n', {});
-  assert.deepEqual(JSON.parse(json.printed.out), { kind: 'node', id: 'n', action: 'draining', mod_revision: 3 });
+  assert.deepEqual(JSON.parse(json.printed.out), { kind: 'node', id: 'n', changed: true, mod_revision: 3 });
   await assert.rejects(cordonNode(context, 'm'), (error) => error instanceof PhotonError && error.code === 'not_found');
 });
 

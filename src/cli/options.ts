@@ -6,7 +6,7 @@ import { checkConfig, type ClusterSection, readConfig } from '#platform/config.t
 import { PhotonError } from '#model/errors.ts';
 import type { OutputFormat } from './context.ts';
 import { validate } from './config-validator.ts';
-import { parseDuration } from './output/duration.ts';
+import { parseDuration } from '#model/duration.ts';
 
 /** The global flags, as commander returns them. */
 export interface GlobalFlags {

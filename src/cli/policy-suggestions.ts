@@ -4,7 +4,7 @@ import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { meshModeOf } from '#model/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/security/suggested-policies.ts';
 import type { Context } from './context.ts';
-import { entryOf, idsOfFound, listKind } from './output/records.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 
 /** `written`: policies that are about to be written, which replace those in the store. */
 export async function readSuggestions(

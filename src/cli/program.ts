@@ -17,14 +17,14 @@ import { exposure } from '#plan/store/store-tls.ts';
 import { type Subject, subjects } from '#plan/usage/rows.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
-import { auditKeyFile, openOperatorChain } from './commands/audit/chain.ts';
+import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertVerbs, caOptions, readCaOptions } from './commands/cert/ca-options.ts';
 import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
-import { allKinds } from './kind.ts';
+import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditVerbs, addNodeVerbs } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreVerbs, explainDenied } from './commands/store/index.ts';
-import { about, collect, composeOptions, idOf, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
+import { type Action, about, collect, composeOptions, idOf, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
 import { apply, diff } from './commands/apply.ts';
 import { addDebug, type Streams } from './commands/debug/index.ts';
 import type { ComposeOptions } from './commands/compose.ts';
@@ -43,14 +43,15 @@ import { explainPolicy, suggest } from './commands/policy.ts';
 import { put } from './commands/put.ts';
 import { logs } from './commands/logs/index.ts';
 import { portForward } from './commands/port-forward/index.ts';
-import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './commands/rollout.ts';
+import { addRolloutCommands } from './commands/rollout.ts';
+import type { Command as TypedCommand } from '@commander-js/extra-typings';
 import { addStackVerbs } from './commands/stack/index.ts';
 import { status } from './commands/status.ts';
 import { top } from './commands/top/index.ts';
 import { addVolumeVerbs } from './commands/volume/index.ts';
 import { watch } from './commands/watch.ts';
 import { why } from './commands/why.ts';
-import { parseDuration } from './output/duration.ts';
+import { parseDuration } from '#model/duration.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
@@ -102,6 +103,8 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
   return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf(settings, env));
 }
 
+type Open = typeof openContext;
+
 async function openContext(flags: GlobalFlags, { env, terminal, operator, signal }: Host, own?: ClusterSection): Promise<Context> {
   const settings = await resolveSettings(flags, env, own);
   const clusterId = clusterOf(settings);
@@ -131,15 +134,15 @@ function revision(value: string): number {
 }
 
 /** Wrappers that open the store for a verb, run it and close the store; `ran` gets the exit code. */
-function runners(host: Host, ran: (code: number) => void): { run: Run; runOnStore: RunOnStore } {
+function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; run: Run; runOnStore: RunOnStore } {
   const argumentsOf = (command: Command): string[] => command.processedArgs.flat().filter((one): one is string => one !== undefined);
-  const run: Run =
+  const action: Action =
     (verb, storeOf) =>
     async (...given) => {
       const command = given.at(-1) as Command;
-      const context = await openContext(command.optsWithGlobals<GlobalFlags>(), host, await storeOf?.(command.opts()));
+      const context = await open(command.optsWithGlobals<GlobalFlags>(), host, await storeOf?.(...given));
       try {
-        ran(await verb(context, argumentsOf(command), command.opts()));
+        ran(await verb(context, ...given));
       } catch (thrown) {
         throw await explainRefusal(thrown, context.connection, context.clusterId);
       } finally {
@@ -147,6 +150,11 @@ function runners(host: Host, ran: (code: number) => void): { run: Run; runOnStor
         await context.store.close();
       }
     };
+  const run: Run = (verb, storeOf) =>
+    action<unknown[]>(
+      (context, ...given) => verb(context, argumentsOf(given.at(-1) as Command), (given.at(-1) as Command).opts()),
+      async (...given) => storeOf?.((given.at(-1) as Command).opts()),
+    );
   const runOnStore: RunOnStore =
     (verb) =>
     async (...given) => {
@@ -160,11 +168,11 @@ function runners(host: Host, ran: (code: number) => void): { run: Run; runOnStor
         await context.store.close();
       }
     };
-  return { run, runOnStore };
+  return { action, run, runOnStore };
 }
 
 /** Defines the program with its verbs; `ran` gets the exit code. */
-function build(host: Host, ran: (code: number) => void): Command {
+function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const program = new Command('photoncloud-ctl')
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
     .description('manage a PhotonCloud cluster')
@@ -187,10 +195,10 @@ function build(host: Host, ran: (code: number) => void): Command {
       'after',
       `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
     );
-  const { run, runOnStore } = runners(host, ran);
+  const { action, run, runOnStore } = runners(host, open, ran);
   addRecordVerbs(program, run, host);
   addManifestVerbs(program, run, host);
-  addRolloutVerbs(program, run);
+  addRolloutCommands(program as unknown as TypedCommand, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeVerbs(program, run, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
@@ -211,7 +219,7 @@ function build(host: Host, ran: (code: number) => void): Command {
   addCompletionVerbs(program, {
     ...host,
     open: (flags) => openStore(flags, host),
-    parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, ran),
+    parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   program
     .command('dev')
@@ -312,45 +320,6 @@ function addManifestVerbs(program: Command, run: Run, { stdin }: Host): void {
     .description('show what apply would change, and what the controller would then do')
     .addOption(fileOption())
     .action(run((context, _args, options) => diff(context, files(options))));
-}
-
-function addRolloutVerbs(program: Command, run: Run): void {
-  const rollout = program.command('rollout').description('show and control rollouts');
-  rollout
-    .command('status <service>')
-    .description('show the progress of a rollout; exit code 1 if it failed')
-    .addOption(waitOption())
-    .action(run(about('service', (context, service, { wait }) => rolloutStatus(context, service, waitMs(wait)))));
-  rollout
-    .command('history <service>')
-    .description('list the revisions of a service, newest first')
-    .action(run(about('service', (context, service) => rolloutHistory(context, service))));
-  rollout
-    .command('pause <service>')
-    .description('pause a rollout')
-    .action(run(about('service', (context, service) => pauseRollout(context, service))));
-  rollout
-    .command('resume <service>')
-    .description('resume a paused rollout')
-    .addOption(waitOption())
-    .action(run(about('service', (context, service, { wait }) => resumeRollout(context, service, waitMs(wait)))));
-  rollout
-    .command('undo <service>')
-    .description('return to the previous revision')
-    .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
-    .addOption(waitOption())
-    .action(
-      run(
-        about('service', (context, service, { toRevision, wait }) =>
-          undoRollout(context, service, { ...(typeof toRevision === 'string' && { toRevision }), ...waitMs(wait) }),
-        ),
-      ),
-    );
-  rollout
-    .command('restart <service>')
-    .description('replace all instances without changing the service')
-    .addOption(waitOption())
-    .action(run(about('service', (context, service, { wait }) => restartService(context, service, waitMs(wait)))));
 }
 
 function wholeNumber(value: string): number {
@@ -548,20 +517,25 @@ function addDoctor(program: Command, run: Run, { env }: Host): void {
     );
 }
 
+/** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */
+export async function execute(host: Host, open: Open): Promise<number> {
+  let code: number = exitCodes.done;
+  await build(host, open, (ran) => {
+    code = ran;
+  }).parseAsync(host.args, { from: 'user' });
+  return code;
+}
+
 /** Runs the command line and returns its exit code. Prints errors on the terminal, but throws internal ones. */
 export async function runCommand(host: Host): Promise<number> {
-  let code: number = exitCodes.done;
   try {
-    await build(host, (ran) => {
-      code = ran;
-    }).parseAsync(host.args, { from: 'user' });
+    return await execute(host, openContext);
   } catch (thrown) {
     if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? exitCodes.done : exitCodes.invalid;
     const error = asPhotonError(thrown);
     if (error.code === 'internal') throw thrown;
     // Printed here, because runMain exits at once: long output would not fit into the buffer of a pipe.
     host.terminal.err(`photoncloud-ctl: ${error.explain()}\n`);
-    code = error.exitCode;
+    return error.exitCode;
   }
-  return code;
 }

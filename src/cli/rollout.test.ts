@@ -6,8 +6,8 @@ import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.t
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { keyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { putAs, type TestContext, testContext } from './testing/context.ts';
-import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './commands/rollout.ts';
+import { ctl, type TestContext, testContext } from './testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { status } from './commands/status.ts';
 
 const web = (image: string, change: Partial<Service> = {}): Service => ({
@@ -63,12 +63,12 @@ async function putStatus(context: TestContext, rollout: ServiceStatus['rollout']
 test('pause and resume change one field of the service, and report if there is nothing to change', async () => {
   const context = testContext();
   await putAs(context, serviceKey, web('app:1', { update: { max_surge: 2 }, drain_s: 7 }));
-  assert.equal(await pauseRollout(context, 'web'), 0);
+  assert.equal(await ctl(context, 'rollout', 'pause', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:1', { update: { max_surge: 2, paused: true }, drain_s: 7 }));
-  assert.equal(await pauseRollout(context, 'web'), 0);
-  assert.equal(await resumeRollout(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'pause', 'web'), 0);
+  assert.equal(await ctl(context, 'rollout', 'resume', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:1', { update: { max_surge: 2 }, drain_s: 7 }));
-  assert.equal(await resumeRollout(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'resume', 'web'), 0);
   assert.equal(context.printed.out, 'service/web paused\nservice/web is paused already\nservice/web resumed\nservice/web is not paused\n');
 });
 
@@ -76,7 +76,7 @@ test('restart raises the counter by one each time, and the spec stays unchanged'
   const context = testContext();
   await putAs(context, serviceKey, web('app:1'));
   for (let times = 1; times <= 2; times++) {
-    assert.equal(await restartService(context, 'web', {}), 0);
+    assert.equal(await ctl(context, 'rollout', 'restart', 'web'), 0);
     assert.deepEqual(await recordOf(context), web('app:1', { restart: times }));
   }
 });
@@ -85,12 +85,12 @@ test('for a paused service restart is refused, and undo reports that the pause e
   const context = testContext();
   await putRevision(context, 'app:1', 1);
   await putAs(context, serviceKey, web('app:2', { update: { paused: true } }));
-  await assert.rejects(restartService(context, 'web', {}), (thrown: PhotonError) => {
+  await assert.rejects(ctl(context, 'rollout', 'restart', 'web'), (thrown: PhotonError) => {
     assert.match(thrown.explain(), /is paused.*photoncloud-ctl rollout resume web/);
     return thrown.exitCode === 4;
   });
   assert.deepEqual(await recordOf(context), web('app:2', { update: { paused: true } }));
-  await undoRollout(context, 'web', {});
+  await ctl(context, 'rollout', 'undo', 'web');
   assert.match(context.printed.out, /returns to revision 1 .*; the paused rollout continues\n/);
 });
 
@@ -102,13 +102,13 @@ test('undo returns to the revision before the current rollout, or else to the ne
   const current = await putRevision(context, 'app:4', 4);
   await putAs(context, serviceKey, web('app:4', { update: { paused: true }, drain_s: 9 }));
   await putStatus(context, { state: 'complete', revision: current, since: '2026-12-01T00:00:00Z' });
-  assert.equal(await undoRollout(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:2', { drain_s: 9 }));
   assert.match(context.printed.out, /returns to revision 2 \([0-9a-f]{16}\), app:2/);
   await putAs(context, serviceKey, web('app:4'));
   const from_revision = revisionOf(web('app:1')) ?? '';
   await putStatus(context, { state: 'progressing', revision: current, from_revision, since: '2026-12-01T00:00:00Z' });
-  assert.equal(await undoRollout(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:1'));
 });
 
@@ -125,7 +125,7 @@ test('undo restores the health check if a command belongs to either revision, an
     [{ path: '/new' }, { path: '/new' }],
   ]) {
     await putAs(context, serviceKey, web('app:2', current && { health: current }));
-    await undoRollout(context, 'web', {});
+    await ctl(context, 'rollout', 'undo', 'web');
     assert.deepEqual((await recordOf(context)).health, restored);
   }
 });
@@ -134,11 +134,11 @@ test('undo removes the extra ports that the revision did not have', async () => 
   const context = testContext();
   const first = await putRevision(context, 'app:1', 1);
   await putAs(context, serviceKey, web('app:2', { extra_ports: [{ port: 9443, protocol: 'http' }] }));
-  assert.equal(await undoRollout(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'web'), 0);
   assert.equal(revisionOf(await recordOf(context)), first);
   const routes = [{ host: 'a.example', port: 9443 }];
   await putAs(context, serviceKey, web('app:2', { extra_ports: [{ port: 9443, protocol: 'http' }], routes }));
-  await assert.rejects(undoRollout(context, 'web', {}), /routes\[0\].port must be one of extra_ports/);
+  await assert.rejects(ctl(context, 'rollout', 'undo', 'web'), /routes\[0\].port must be one of extra_ports/);
 });
 
 test('undo accepts a revision by number, id or unique prefix, and restores its resources and restart counter', async () => {
@@ -154,17 +154,17 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
   await putRevision(context, 'app:2', 2);
   for (const requested of ['1', first, first.slice(0, 6)]) {
     await putAs(context, serviceKey, web('app:2', { resources: { cpu_millicores: 100 } }));
-    assert.equal(await undoRollout(context, 'web', { toRevision: requested }), 0);
+    assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to-revision', requested), 0);
     assert.deepEqual(await recordOf(context), { ...web('app:1'), ...spec });
   }
   assert.doesNotMatch(context.printed.out, /failed/);
   await putRevision(context, 'app:5', 5, { failed: true });
-  assert.equal(await undoRollout(context, 'web', { toRevision: '5' }), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to-revision', '5'), 0);
   assert.match(context.printed.out, /returns to revision 5 .*; its last rollout failed, and is tried again/);
   // Digits mean the number of a revision, even if an id begins with them.
   await putRevision(context, 'app:3', 3, { revision: '4'.repeat(16) });
   for (const requested of ['7', '4', '4444444', first.slice(0, 5)]) {
-    await assert.rejects(undoRollout(context, 'web', { toRevision: requested }), (thrown: PhotonError) => {
+    await assert.rejects(ctl(context, 'rollout', 'undo', 'web', '--to-revision', requested), (thrown: PhotonError) => {
       assert.equal(thrown.exitCode, 2);
       assert.match(thrown.explain(), new RegExp(`has no revision "${requested}".*1 \\([0-9a-f]{16}\\)`, 's'));
       return true;
@@ -175,15 +175,17 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
 test('a record that is missing, broken or without rollouts is refused with the fix, and nothing is written', async () => {
   const context = testContext();
   await putAs(context, serviceKey, { name: 'web', ports: { http: 80 }, protocol: 'http' });
-  await assert.rejects(restartService(context, 'web', {}), { code: 'unsupported', exitCode: 2 });
+  await assert.rejects(ctl(context, 'rollout', 'restart', 'web'), { code: 'unsupported', exitCode: 2 });
   await putAs(context, serviceKey, { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'job:1' } });
-  await assert.rejects(pauseRollout(context, 'web'), { code: 'unsupported' });
-  await assert.rejects(pauseRollout(context, 'wob'), (thrown: PhotonError) => /did you mean web/.test(thrown.explain()));
+  await assert.rejects(ctl(context, 'rollout', 'pause', 'web'), { code: 'unsupported' });
+  await assert.rejects(ctl(context, 'rollout', 'pause', 'wob'), (thrown: PhotonError) => /did you mean web/.test(thrown.explain()));
   await putAs(context, serviceKey, '{"replicas": "many"}');
-  await assert.rejects(pauseRollout(context, 'web'), (thrown: PhotonError) => /photoncloud-ctl edit service web/.test(thrown.explain()));
+  await assert.rejects(ctl(context, 'rollout', 'pause', 'web'), (thrown: PhotonError) =>
+    /photoncloud-ctl edit service web/.test(thrown.explain()),
+  );
   assert.equal((await context.store.get(serviceKey)).kv?.value, '{"replicas": "many"}');
   await putAs(context, serviceKey, web('app:1'));
-  await assert.rejects(undoRollout(context, 'web', {}), { code: 'not_found' });
+  await assert.rejects(ctl(context, 'rollout', 'undo', 'web'), { code: 'not_found' });
 });
 
 test('status shows what keeps instances from being ready; history shows the running revision after a rollback', async () => {
@@ -196,7 +198,7 @@ test('status shows what keeps instances from being ready; history shows the runn
   const reasonParts = reasonFields(reasonOf('image_missing', { problem: 'no such image app:2' }));
   const stuck = { service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'starting', ...reasonParts };
   for (const id of ['web-0', 'web-1']) await putAs(context, keyOf('demo', 'instance', 'web', id), { ...stuck, instance_id: id });
-  await rolloutStatus(context, 'web', {});
+  await ctl(context, 'rollout', 'status', 'web');
   assert.match(context.printed.out, /progressing.*image_missing: no such image app:2/);
   await status(context);
   assert.match(
@@ -205,7 +207,7 @@ test('status shows what keeps instances from being ready; history shows the runn
   );
   await putStatus(context, { ...rollout, state: 'rolled_back' });
   context.printed.out = '';
-  await rolloutHistory(context, 'web');
+  await ctl(context, 'rollout', 'history', 'web');
   assert.match(context.printed.out, new RegExp(`2 +${revision} .*failed\n1 +${previous} .*current\n`));
 });
 
@@ -222,19 +224,19 @@ test('status shows why a rollout waits, and ends with 1 if it failed; history ma
     message: 'too late',
   };
   await putStatus(context, rollout, { ready: 2, updated: 0 });
-  assert.equal(await rolloutStatus(context, 'web', {}), 1);
+  assert.equal(await ctl(context, 'rollout', 'status', 'web'), 1);
   assert.match(context.printed.out, new RegExp(`web +failed +${previous} → ${current} +2/3 +0 .*too late`));
   const blocked = [{ reason: 'rollout_paused', message: 'no replacement', since: '2026-12-01T00:00:00Z' }];
   await putStatus(context, { state: 'paused', revision: current, since: '2026-12-01T00:00:00Z' }, { blocked });
-  assert.equal(await rolloutStatus(context, 'web', {}), 0);
+  assert.equal(await ctl(context, 'rollout', 'status', 'web'), 0);
   assert.match(context.printed.out, /paused.*no replacement/);
   context.printed.out = '';
-  assert.equal(await rolloutHistory(context, 'web'), 0);
+  assert.equal(await ctl(context, 'rollout', 'history', 'web'), 0);
   assert.match(context.printed.out, new RegExp(`2 +${current} +app:2.*current\n1 +${previous} +app:1.*failed\n`));
   const data = testContext({ output: 'json' });
   await putRevision(data, 'app:2', 2);
   await putAs(data, serviceKey, web('app:2'));
-  await rolloutHistory(data, 'web');
+  await ctl(data, 'rollout', 'history', 'web');
   const [entry] = JSON.parse(data.printed.out) as { number: number; current: boolean; spec: object }[];
   assert.deepEqual([entry?.number, entry?.current], [2, true]);
 });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import { type ActionOutcome, createExecutor, type ExecutorOptions } from './executor.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
 
 type Test = { kind: 'work'; key: string; reason: string; name: string } | { kind: 'fail'; key: string; reason: string; name: string };

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { contain, containEach, continueAfterExceptions, endOwner, exceptionCounts, retryOnce } from './exceptions.ts';
-import { createLog, silentLog } from './log.ts';
+import { createLog } from './log.ts';
+import { silentLog } from './silent-log.ts';
 
 const failing = (): never => {
   throw new Error('oops');

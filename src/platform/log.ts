@@ -76,12 +76,3 @@ export function createLog(options: LogOptions): Log {
   );
   return wrap(options.fields ? logger.child(options.fields) : logger);
 }
-
-/** Discards everything: for tests, and for commands that print their own messages. */
-export const silentLog: Log = {
-  debug: () => undefined,
-  info: () => undefined,
-  warn: () => undefined,
-  error: () => undefined,
-  child: () => silentLog,
-};

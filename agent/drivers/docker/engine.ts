@@ -7,7 +7,7 @@ import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
 import { canReadPrivateFiles, type EngineInfo, missingLimits } from '#plan/shared/engine-limits.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Clock, Engine, EngineVolume, Log, Output, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';

@@ -11,7 +11,7 @@ import { noFunctions } from '#agent/testing/no-functions.ts';
 import { AgentRelay } from '#controller/api/relay.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { Forwarder } from '#cli/commands/port-forward/forwarder.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
 import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { prefixOf } from '#model/keys.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { programFile } from '#e2e/harness/programs.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
 import { createScratch, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { type ServerOptions, startServer } from '#chainfire/server.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 import { Client } from './client.ts';

@@ -1,6 +1,6 @@
 // A record that a command is about to write, compared with the store.
 import type { AnyRecord } from '#model/kinds.ts';
-import type { Difference } from './diff.ts';
+import type { Difference } from '#ops/records/differences.ts';
 import type { WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 

@@ -5,9 +5,10 @@ import { stringify } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import { allKinds, documentKind, isOperatorKind } from '#cli/kind.ts';
+import { allKinds, documentKind, isOperatorKind } from '#ops/records/kinds.ts';
 import { type Manifest, parseManifests, type ReadOptions } from './manifest.ts';
-import { documentOf, renderData } from '#cli/output/records.ts';
+import { documentOf } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 
 const read = (text: string, options: Partial<ReadOptions> = {}): Manifest[] =>
   parseManifests([{ file: 'f.yaml', text }], { clusterId: 'demo', ...options });

@@ -12,7 +12,7 @@ import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { completed } from './field-ownership.ts';
 import { describeForeign } from './foreign-manifest.ts';
-import { findKind, isJobName, isOperatorKind, kindOf, nameOf, writerOf } from '#cli/kind.ts';
+import { findKind, isJobName, isOperatorKind, kindOf, nameOf, writerOf } from '#ops/records/kinds.ts';
 import { scheduleProblems } from './schedule-check.ts';
 import { isObject } from '#model/json.ts';
 

@@ -1,10 +1,11 @@
 // Prints the results of writes, and previews of changes.
 import type { Change } from './change.ts';
 import type { Context, Terminal } from '#cli/context.ts';
-import { describeDifference } from './diff.ts';
+import { describeDifference } from '#ops/records/differences.ts';
 import type { Preview } from './preview.ts';
-import { renderData } from '#cli/output/records.ts';
-import { count, paint, type Tone, visible } from '#cli/output/table.ts';
+import { renderData } from '#cli/output/result.ts';
+import { paint, type Tone, visible } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { describeWritten, type Written, writtenData } from './write.ts';
 
 /** Prints one line for each written record to stdout, and errors and notes to stderr. */

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
 import { parseManifests } from './manifest.ts';
-import { putAs, settle, type TestContext, testContext } from '#cli/testing/context.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
 import { waitServices } from './wait.ts';
 import { planChanges } from './write.ts';
 

@@ -5,7 +5,7 @@ import { updateOf } from '#model/defaults.ts';
 import type { Service, ServiceStatus } from '#model/generated.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, idsOfFound, listKind } from '#cli/output/records.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 
 /** Adds notes to the changes. */
 export async function noteStalledRollouts(context: Context, changes: readonly Change[]): Promise<void> {

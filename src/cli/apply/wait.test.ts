@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
-import { putAs, settle, testContext } from '#cli/testing/context.ts';
+import { testContext } from '#cli/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
 import { waitGone, waitServices } from './wait.ts';
 
 const serviceKey = keyOf('demo', 'service', 'web');

@@ -18,7 +18,7 @@ import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, idsOfFound, listKind, readOne } from '#cli/output/records.ts';
+import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#cli/policy-suggestions.ts';
 
 const serviceOf = (change: Change): Service => change.record as Service;

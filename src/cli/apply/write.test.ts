@@ -5,7 +5,8 @@ import { parseEntry } from '#model/entry.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseManifests } from './manifest.ts';
-import { putAs, type TestContext, testContext } from '#cli/testing/context.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { describeWritten, exitCodeOf, planChanges, writeChanges, type Written } from './write.ts';
 
 type Fields = Record<string, unknown>;

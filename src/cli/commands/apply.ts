@@ -1,7 +1,7 @@
 // apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews the changes.
 import type { Change } from '#cli/apply/change.ts';
 import { exitCodes } from '#model/errors.ts';
-import { progressContext } from '#cli/apply/update-record.ts';
+import { progressContext } from '#cli/output/result.ts';
 import type { Context } from '#cli/context.ts';
 import { type Manifest, parseManifests, readSources } from '#cli/apply/manifest.ts';
 import { previewChanges } from '#cli/apply/preview.ts';

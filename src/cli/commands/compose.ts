@@ -12,7 +12,8 @@ import { describeFinding } from '#compose/file/findings.ts';
 import type { Files, FoundFile } from '#compose/file/load.ts';
 import { exposedPortsIn } from '#registry/protocol.ts';
 import type { Terminal } from '#cli/context.ts';
-import { documentOf, renderData } from '#cli/output/records.ts';
+import { documentOf } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 
 export interface ComposeOptions {
   /** Default: those that Docker Compose finds in this directory. */

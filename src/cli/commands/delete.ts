@@ -7,12 +7,14 @@ import { type Kind, kinds } from '#model/kinds.ts';
 import { leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
-import { commitChange } from '#cli/commands/audit/chain.ts';
+import { commitChange } from '#ops/audit/commit.ts';
 import { dataOf } from '#cli/apply/warnings.ts';
 import type { Context } from '#cli/context.ts';
-import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } from '#cli/kind.ts';
-import { entryOf, type Found, idsOfFound, kindOfFound, listKind, notFound, readOne, renderData } from '#cli/output/records.ts';
-import { count, visible } from '#cli/output/table.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } from '#ops/records/kinds.ts';
+import { entryOf, type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { waitGone } from '#cli/apply/wait.ts';
 
 export interface DeleteOptions {

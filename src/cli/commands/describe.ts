@@ -6,19 +6,9 @@ import type { Node, Service, ServiceAddress, ServiceInstance, ServiceStatus } fr
 import { ageOf, readyCell, statusText, tableOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
 import { readEvents, subjectOfRecord } from '#cli/output/events.ts';
-import { kindOf, nameOf, parseIds } from '#cli/kind.ts';
-import {
-  documentOf,
-  entryOf,
-  findRecords,
-  type Found,
-  idsOfFound,
-  kindOfFound,
-  listKind,
-  printable,
-  readOne,
-  renderData,
-} from '#cli/output/records.ts';
+import { kindOf, nameOf, parseIds } from '#ops/records/kinds.ts';
+import { documentOf, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable, readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
 import { viewFor } from '#cli/output/view.ts';
 

@@ -9,15 +9,16 @@ import { keyOf } from '#model/keys.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { updateRecord } from '#store/update.ts';
-import { commitChange } from '#cli/commands/audit/chain.ts';
+import { commitChange } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { testWrite } from '#cli/write-access.ts';
-import { describeDifference, type Difference, differences } from '#cli/apply/diff.ts';
+import { testWrite } from '#ops/records/write-access.ts';
+import { describeDifference, type Difference, differences } from '#ops/records/differences.ts';
 import { sameJson } from '#model/json.ts';
 import { completed } from '#cli/apply/field-ownership.ts';
-import { isOperatorKind, kindOf, nameOf, parseWholeIds, writerOf } from '#cli/kind.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, writerOf } from '#ops/records/kinds.ts';
 import { parseManifests } from '#cli/apply/manifest.ts';
-import { documentOf, entryOf, listKind, notFound, readOne, renderData } from '#cli/output/records.ts';
+import { documentOf, entryOf, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 
 export interface EditOptions {
   force: boolean;

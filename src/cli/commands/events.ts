@@ -7,10 +7,12 @@ import { openMirror } from '#store/mirror.ts';
 import { tableOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
 import { byTime, type EventSubject, isAbout, parseSubject, readEvents } from '#cli/output/events.ts';
-import { checkExists, type Found, printable, renderData, reportedPrefixes } from '#cli/output/records.ts';
+import { checkExists, type Found, printable, reportedPrefixes } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { printRecords, viewOf } from '#cli/output/view.ts';
-import { reportStaleStore, silentLog } from '#cli/apply/wait.ts';
+import { reportStaleStore } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 
 export interface EventsOptions {
   follow: boolean;

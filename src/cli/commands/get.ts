@@ -3,8 +3,8 @@ import { exitCodes } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import { idFields } from '#model/keys.ts';
 import type { Context } from '#cli/context.ts';
-import { isJobName, kindOf, parseIds } from '#cli/kind.ts';
-import { checkExists, entryOf, findRecords, type Found, listKind } from '#cli/output/records.ts';
+import { isJobName, kindOf, parseIds } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, findRecords, type Found, listKind } from '#ops/records/read.ts';
 import { printRecords } from '#cli/output/view.ts';
 
 /** Prints all records of a kind, those below the given ids, or single ones. Throws if an id matches no record. */

@@ -5,7 +5,7 @@ import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#mod
 import type { Context } from '#cli/context.ts';
 import { readAgentSettings } from './doctor/agent.ts';
 import { askSidecars } from './doctor/sidecars.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 
 export interface MeshOptions {

@@ -5,7 +5,8 @@ import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { parseManifests } from '#cli/apply/manifest.ts';
 import { planChanges } from '#cli/apply/write.ts';
-import { putAs, type TestContext, testContext } from '#cli/testing/context.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { explainPolicy, suggest } from './policy.ts';
 
 let context: TestContext;

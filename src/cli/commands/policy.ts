@@ -8,8 +8,9 @@ import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } fro
 import { anyService } from '#plan/security/policy-order.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { Context } from '#cli/context.ts';
-import { documentKind } from '#cli/kind.ts';
-import { entryOf, idsOfFound, listKind, readOne, renderData } from '#cli/output/records.ts';
+import { documentKind } from '#ops/records/kinds.ts';
+import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { describeIncomplete, readSuggestions } from '#cli/policy-suggestions.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 

@@ -2,7 +2,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { kinds } from '#model/kinds.ts';
 import type { Context } from '#cli/context.ts';
-import { isOperatorKind, kindOf, parseWholeIds, writerOf } from '#cli/kind.ts';
+import { isOperatorKind, kindOf, parseWholeIds, writerOf } from '#ops/records/kinds.ts';
 import { parseManifests, readSources } from '#cli/apply/manifest.ts';
 import { printWritten } from '#cli/apply/print-result.ts';
 import { checkCluster, exitCodeOf, planChanges, writeChanges } from '#cli/apply/write.ts';

@@ -26,10 +26,12 @@ import { tableOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
 import { accessTo } from './doctor/store.ts';
 import { known } from './doctor/collect.ts';
-import { nameOf } from '#cli/kind.ts';
-import { entryOf, type Found, idsOfFound, listKind, renderData } from '#cli/output/records.ts';
+import { nameOf } from '#ops/records/kinds.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { lastReadable } from '#cli/apply/write.ts';
-import { count, paint, renderTable, visible } from '#cli/output/table.ts';
+import { paint, renderTable, visible } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { ofKind, viewOf } from '#cli/output/view.ts';
 
 interface Overview {

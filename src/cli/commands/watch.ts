@@ -7,11 +7,13 @@ import { timestamp } from '#model/time.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { tableOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
-import { documentKind, kindOf, parseIds } from '#cli/kind.ts';
-import { type Found, printable, renderData } from '#cli/output/records.ts';
+import { documentKind, kindOf, parseIds } from '#ops/records/kinds.ts';
+import { type Found, printable } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { viewOf } from '#cli/output/view.ts';
-import { reportStaleStore, silentLog } from '#cli/apply/wait.ts';
+import { reportStaleStore } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 
 /** Kinds whose records appear in the table of another kind, under the same id: a change to them prints a row too. */
 const companions: Partial<Record<Kind, Kind>> = { service: 'service-status', node: 'liveness' };

@@ -12,13 +12,13 @@ import { explain } from '#plan/why/why.ts';
 import type { Explanation, Obstacle, Step, WhySubject } from '#plan/why/parts.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
-import { age } from '#cli/output/duration.ts';
+import { age } from '#model/duration.ts';
 import { known } from './doctor/collect.ts';
 import { accessTo } from './doctor/store.ts';
 import { hasFailed, printLastOutput } from './logs/last-output.ts';
-import { findKind, kindOf } from '#cli/kind.ts';
-import { renderData } from '#cli/output/records.ts';
-import { readSnapshot } from '#cli/cluster-snapshot.ts';
+import { findKind, kindOf } from '#ops/records/kinds.ts';
+import { renderData } from '#cli/output/result.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
 import { paint, visible } from '#cli/output/table.ts';
 import { checkCluster } from '#cli/apply/write.ts';
 

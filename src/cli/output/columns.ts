@@ -16,8 +16,8 @@ import type * as t from '#model/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
-import { age } from './duration.ts';
-import { type Found, idsOfFound, kindOfFound } from './records.ts';
+import { age } from '#model/duration.ts';
+import { type Found, idsOfFound, kindOfFound } from '#ops/records/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';
 
 /** Data from other records that a table shows. */

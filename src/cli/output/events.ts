@@ -6,8 +6,8 @@ import type { Kind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { eventId, type EventKind } from '#plan/shared/event.ts';
 import type { Context } from '#cli/context.ts';
-import { findKind, kindOf, parseIds } from '#cli/kind.ts';
-import { type Found, listKind } from './records.ts';
+import { findKind, kindOf, parseIds } from '#ops/records/kinds.ts';
+import { type Found, listKind } from '#ops/records/read.ts';
 
 const eventKinds: readonly EventKind[] = ['cluster', 'node', 'service', 'instance', 'job-run', 'policy'];
 

@@ -22,11 +22,6 @@ export function cut(text: string, width: number): string {
   return text.length > width ? `${text.slice(0, Math.max(0, width - 1))}…` : text;
 }
 
-/** `1 instance`, `2 instances`. */
-export function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
-}
-
 export function paint(text: string, tone: Tone | undefined, colour: boolean): string {
   return colour && tone ? styleText(colours[tone], text, { validateStream: false }) : text;
 }

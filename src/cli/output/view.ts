@@ -4,7 +4,8 @@ import type { Node, Service, ServiceStatus } from '#model/generated.ts';
 import type { Kind } from '#model/kinds.ts';
 import { tableOf, type View } from './columns.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, type Found, idsOfFound, kindOfFound, listKind, printable, renderData } from './records.ts';
+import { entryOf, type Found, idsOfFound, kindOfFound, listKind, printable } from '#ops/records/read.ts';
+import { renderData } from './result.ts';
 import { renderTable } from './table.ts';
 
 /** Reads only the records that the table of this kind needs. */

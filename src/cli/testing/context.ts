@@ -1,29 +1,20 @@
-// A Context with a simulated store, for tests of ctl's modules.
-import assert from 'node:assert/strict';
-import { SimulatedClock } from '#platform/time/clock.ts';
-import { seededRandom } from '#platform/random.ts';
-import { generateKey } from '#pki/x509/keys.ts';
-import { openAuditChain } from '#store/audit/chain.ts';
-import { MemoryStore } from '#store/testing/memory-store.ts';
+// A Context with a simulated store, for tests of commands.
+import { Readable, Writable } from 'node:stream';
+import { opContext, type TestOpContext } from '#ops/testing/context.ts';
 import type { Context } from '#cli/context.ts';
+import { execute } from '#cli/program.ts';
 
-const key = generateKey().privateKey;
-
-export interface TestContext extends Context {
-  memory: MemoryStore;
-  clock: SimulatedClock;
+export interface TestContext extends Context, TestOpContext {
+  clock: TestOpContext['clock'];
   printed: { out: string; err: string };
 }
 
 /** A cluster `demo` without records. `printed` has the output. */
 export function testContext(options: Partial<Context> = {}): TestContext {
-  const clock = new SimulatedClock(Date.UTC(2026, 11, 1));
-  const memory = new MemoryStore(clock);
+  const cluster = opContext();
   const printed = { out: '', err: '' };
-  const store = memory.client('ctl');
   return {
-    store,
-    clusterId: 'demo',
+    ...cluster,
     endpoints: ['memory'],
     connection: { endpoints: ['memory'] },
     over: () => {
@@ -39,27 +30,43 @@ export function testContext(options: Partial<Context> = {}): TestContext {
       columns: 80,
       rows: 24,
     },
-    random: seededRandom(1),
-    operator: 'anna@ops-1',
-    audit: openAuditChain({ store, clusterId: 'demo', clock, name: 'ctl anna@ops-1', key }),
-    signal: new AbortController().signal,
     ...options,
-    clock,
-    memory,
+    clock: cluster.clock,
     printed,
   };
 }
 
-/** Writes a record or any text, as another writer would. */
-export async function putAs(context: Context, key: string, value: unknown): Promise<number> {
-  const text = typeof value === 'string' ? value : JSON.stringify(value);
-  return (await context.store.transact([], [{ type: 'put', key, value: text }])).revision;
+/** Runs a command line on the context, which stays open. Returns the exit code, and throws the command's errors. */
+export function ctl(context: Context, ...args: string[]): Promise<number> {
+  return ctlWith(context, {}, ...args);
 }
 
-/** Advances the clock until the promise resolves; returns the exit code. */
-export async function settle(context: TestContext, waiting: Promise<number>): Promise<number> {
-  const codes: number[] = [];
-  void waiting.then((code) => codes.push(code));
-  for (let turn = 0; turn < 1000 && codes.length === 0; turn++) await context.clock.advance(100);
-  return codes[0] ?? assert.fail('it never ended');
+/** As `ctl`, with variables of the environment and a text on stdin. */
+export function ctlWith(
+  context: Context,
+  { env = {}, input = '' }: { env?: Record<string, string>; input?: string },
+  ...args: string[]
+): Promise<number> {
+  const { terminal, operator, signal } = context;
+  const streams = { stdin: Readable.from([input]), stdout: new Writable(), stderr: new Writable() };
+  const host = {
+    args,
+    env,
+    terminal,
+    operator,
+    signal,
+    streams,
+    stdin: () => Promise.resolve(Buffer.from(input)),
+    become: () => Promise.resolve(),
+  };
+  const keptOpen = <T extends object>(part: T): T =>
+    new Proxy(part, {
+      get: (target, name) => {
+        const value: unknown = name === 'close' ? () => Promise.resolve() : Reflect.get(target, name);
+        return typeof value === 'function' ? value.bind(target) : value;
+      },
+    });
+  return execute(host, ({ output = context.output }) =>
+    Promise.resolve({ ...context, output, store: keptOpen(context.store), audit: keptOpen(context.audit) }),
+  );
 }

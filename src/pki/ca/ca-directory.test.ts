@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { type CaDirectory, openCaDirectory } from './ca-directory.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from './authority.ts';
 import { firstRecord, recordsOf } from './authority-record.ts';

@@ -64,7 +64,7 @@ const flaws: readonly Flaw[] = [
 ];
 
 /** The embedded store ends a watch when its rights are revoked, and checks whether certificates are. */
-const ofEtcdOnly = new Set(['open_watches', 'revoked_certificates']);
+const ofEtcdOnly = new Set(['lasting_watches', 'revoked_certificates']);
 
 /** Limits of every version of etcd. */
 const always: readonly StoreLimit[] = [
@@ -74,7 +74,7 @@ const always: readonly StoreLimit[] = [
     next: 'Keep secrets out of `env`: use `run.secret_files`, or `run.env_file`',
   },
   {
-    id: 'open_watches',
+    id: 'lasting_watches',
     message: 'a client that loses a permission still receives the changes that it watches, until its connection ends',
     next: 'To end all watches at once, restart the etcd members one after another',
   },

@@ -150,7 +150,7 @@ describe('doctor', () => {
       'store_space',
       'store_access',
       'node_access',
-      'open_watches',
+      'lasting_watches',
       'revoked_certificates',
       'controllers_are_root',
       'store_people',

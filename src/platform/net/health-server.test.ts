@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { createRegistry, parseListen, serveHealth } from './health-server.ts';
 
 test('serves health, readiness and metrics, and nothing else', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from './clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
-import { silentLog } from '#platform/log.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { keepRunning, repeat } from './periodic.ts';
 
 test('periodic work continues after an exception, until it is cancelled', async () => {

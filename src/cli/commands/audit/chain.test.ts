@@ -8,8 +8,10 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { chainWitnessedAct, writerOf } from '#plan/security/audit-chain.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
-import { auditKeyFile, commitAudited, openOperatorChain } from './chain.ts';
-import { putAs, type TestContext, testContext } from '#cli/testing/context.ts';
+import { commitAudited } from '#ops/audit/commit.ts';
+import { auditKeyFile, openOperatorChain } from '#cli/audit-key.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { type AuditFilter, listAudit, verifyAudit } from './index.ts';
 
 const none = { writes: [] };

@@ -6,9 +6,11 @@ import { prefixOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { type Fault, type Finding, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/security/audit-chain.ts';
 import type { Context } from '#cli/context.ts';
-import { parseDuration } from '#cli/output/duration.ts';
-import { checkExists, entryOf, type Found, listKind, renderData } from '#cli/output/records.ts';
-import { count, renderTable } from '#cli/output/table.ts';
+import { parseDuration } from '#model/duration.ts';
+import { checkExists, entryOf, type Found, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { printRecords } from '#cli/output/view.ts';
 
 export interface AuditFilter {

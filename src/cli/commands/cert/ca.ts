@@ -11,13 +11,14 @@ import { listGenerations } from '#pki/ca/authority.ts';
 import { firstRecord, recordsOf } from '#pki/ca/authority-record.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import type { Write } from '#store/commit.ts';
-import { changeOf, commitAudited } from '#cli/commands/audit/chain.ts';
-import { readValid } from '#cli/apply/update-record.ts';
+import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import { readValid } from '#ops/records/change.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
 import { type CaOptions, type Generation, nextGeneration, removeOnFailure } from './ca-generation.ts';
-import { entryOf, listKind, renderData } from '#cli/output/records.ts';
-import { readSnapshot } from '#cli/cluster-snapshot.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
 import { visible } from '#cli/output/table.ts';
 
 /** Creates the first CA of a cluster. Writes its record and `more` in one transaction. */

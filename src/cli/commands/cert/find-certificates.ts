@@ -5,7 +5,7 @@ import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { CertificateRecords, InventoryEntry } from '#plan/security/certificate-inventory.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, listKind, readOne } from '#cli/output/records.ts';
+import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 
 /** Reads all certificate records. Reports unreadable ones and skips them. */
 export async function readCertificateRecords(context: Context): Promise<CertificateRecords> {

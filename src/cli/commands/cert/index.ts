@@ -1,8 +1,8 @@
 // Command line definitions of `cert list`, `show`, `revoke`, `renew` and `verify`.
 import { type Command, Option } from 'commander';
 import { PhotonError } from '#model/errors.ts';
-import { parseDuration } from '#cli/output/duration.ts';
-import { parseWholeIds } from '#cli/kind.ts';
+import { parseDuration } from '#model/duration.ts';
+import { parseWholeIds } from '#ops/records/kinds.ts';
 import type { Run } from '#cli/command.ts';
 import { listCertificates, showCertificates } from './list.ts';
 import { type CertificateSelector, renewCertificates, revokeCertificates } from './revoke.ts';

@@ -6,7 +6,8 @@ import { certificateInventory, type CertificateRecords, type InventoryEntry } fr
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
 import { certificatesNamed, readCertificateRecords } from './find-certificates.ts';
-import { checkExists, renderData } from '#cli/output/records.ts';
+import { checkExists } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Cell, renderTable, visible } from '#cli/output/table.ts';
 
 export interface CertificateFilter {

@@ -5,7 +5,7 @@ import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { Write } from '#store/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, readOne } from '#cli/output/records.ts';
+import { entryOf, readOne } from '#ops/records/read.ts';
 
 /** Skips certificates with an existing revocation that is at least as early and as strict. */
 export async function revocationWrites(context: Context, revoked: readonly RevokedCertificate[]): Promise<Write[]> {

@@ -8,13 +8,14 @@ import { timestamp } from '#model/time.ts';
 import type { CertificateRecords } from '#plan/security/certificate-inventory.ts';
 import { type IssuanceRecords, type Revocation, revocationsOf } from '#plan/security/revocation.ts';
 import type { Write } from '#store/commit.ts';
-import { commitAudited, retryOnConflict } from '#cli/commands/audit/chain.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
 import { readCertificateRecords } from './find-certificates.ts';
 import { findJoinTarget } from '#cli/commands/node/join-target.ts';
-import { readOne, renderData } from '#cli/output/records.ts';
+import { readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { revocationWrites } from './revocation-records.ts';
-import { count } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 
 /** Selects certificates by holder, by node, or by the first digits of a fingerprint. */
 export interface CertificateSelector {

@@ -9,7 +9,8 @@ import { trustedRoots } from '#plan/security/ca-record.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 import type { Context } from '#cli/context.ts';
 import { readCertificateRecords } from './find-certificates.ts';
-import { entryOf, listKind, renderData } from '#cli/output/records.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 
 /** `caFile`: the trusted roots, by default those of the cluster. Returns 1 if a peer would refuse the certificate. */

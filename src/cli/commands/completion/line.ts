@@ -1,7 +1,7 @@
 // Finds what can continue an incomplete command line, from the definitions of the commands.
 import type { Argument, Command, Option } from 'commander';
 import type { Kind } from '#model/kinds.ts';
-import { allKinds, findKind, isJobName } from '#cli/kind.ts';
+import { allKinds, findKind, isJobName } from '#ops/records/kinds.ts';
 
 /** Records whose ids can be offered. `job`: only services that are jobs. `stack`: the stacks of services. */
 export type Records = Kind | 'job' | 'stack';

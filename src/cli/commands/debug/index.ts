@@ -10,9 +10,9 @@ import { debugPath, type DebugRequest, outputStreams, parseDebugEnd, type Termin
 import { Agents } from '#cli/agents.ts';
 import type { Run } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { parseIds } from '#cli/kind.ts';
+import { parseIds } from '#ops/records/kinds.ts';
 import type { Environment } from '#cli/options.ts';
-import { findRecords } from '#cli/output/records.ts';
+import { findRecords } from '#ops/records/read.ts';
 
 /** The program's own input and output, for a command that a person uses like a local one. */
 export interface Streams {

@@ -13,7 +13,7 @@ import { gatherAgent, readAgentSettings, storeOf } from './agent.ts';
 import { gatherAuthorities } from './ca-directory.ts';
 import { known } from './collect.ts';
 import { gatherStore } from './store.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 
 /** The default CA directory of a controller. */

@@ -9,7 +9,7 @@ import { adviceOn } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
 import type { Context } from '#cli/context.ts';
-import { idsOfFound, listKind, readOne } from '#cli/output/records.ts';
+import { idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { known } from './collect.ts';
 import { processesGiven } from './machine.ts';
 

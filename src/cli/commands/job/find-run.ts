@@ -6,8 +6,8 @@ import { nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Context } from '#cli/context.ts';
-import { findKind, parseIds } from '#cli/kind.ts';
-import { entryOf, type Found, findRecords, idsOfFound, listKind } from '#cli/output/records.ts';
+import { findKind, parseIds } from '#ops/records/kinds.ts';
+import { entryOf, type Found, findRecords, idsOfFound, listKind } from '#ops/records/read.ts';
 
 export function newestFirst(found: readonly Found[]): Found[] {
   const created = (one: Found): number => entryOf(one)?.createRevision ?? 0;

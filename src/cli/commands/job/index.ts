@@ -5,17 +5,20 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import { commitChange } from '#cli/commands/audit/chain.ts';
+import { commitChange } from '#ops/audit/commit.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { changeRecord, printChange, progressContext, readValid } from '#cli/apply/update-record.ts';
+import { changeRecord, readValid } from '#ops/records/change.ts';
+import { printChange, progressContext } from '#cli/output/result.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
 import type { Context } from '#cli/context.ts';
-import { age } from '#cli/output/duration.ts';
+import { age } from '#model/duration.ts';
 import { exitCodeOfRun, isOver, runProgress, tasksText } from './progress.ts';
 import { newestFirst, runIn, runOf } from './find-run.ts';
-import { checkExists, documentOf, entryOf, idsOfFound, listKind, printable, renderData } from '#cli/output/records.ts';
+import { checkExists, documentOf, entryOf, idsOfFound, listKind, printable } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
-import { type Rows, waitRows } from '#cli/apply/wait.ts';
+import { waitRows } from '#cli/apply/wait.ts';
+import { type Rows } from '#ops/wait/rows.ts';
 
 export interface RunJobOptions {
   detach: boolean;
@@ -40,7 +43,11 @@ export async function runJob(context: Context, name: string, options: RunJobOpti
   const { run_id: runId } = run;
   const shown = progressContext(context);
   if (options.detach) {
-    printChange(context, 'job-run', [name, runId], { changed: true, modRevision, action: 'created', already: '' });
+    printChange(
+      context,
+      { kind: 'job-run', id: `${name}/${runId}`, changed: true, mod_revision: modRevision },
+      { done: 'created', already: '' },
+    );
     return exitCodes.done;
   }
   shown.terminal.out(`job-run/${name}/${runId} created\n`);
@@ -99,7 +106,7 @@ export async function stopRun(context: Context, name: string, { waitMs }: { wait
   const { record: run } = await runOf(context, name);
   const ids = [run.service, run.run_id];
   const settled = await changeRecord(context, 'job-run', ids, (record) => (isOver(record) ? record : { ...record, desired: 'stopped' }));
-  printChange(context, 'job-run', ids, { ...settled, action: 'stopping', already: 'has ended or is being stopped already' });
+  printChange(context, settled, { done: 'stopping', already: 'has ended or is being stopped already' });
   if (waitMs === undefined) return exitCodes.done;
   const { code, run: last } = await waitForRun(progressContext(context), run, waitMs);
   // The command succeeds regardless of how the run ended.

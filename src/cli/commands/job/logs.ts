@@ -9,8 +9,10 @@ import { openMirror } from '#store/mirror.ts';
 import type { Context } from '#cli/context.ts';
 import { isOver, newOutput } from './progress.ts';
 import { latestRunOf, runIn } from './find-run.ts';
-import { documentOf, listKind, renderData, reportedPrefixes } from '#cli/output/records.ts';
-import { reportStaleStore, silentLog } from '#cli/apply/wait.ts';
+import { documentOf, listKind, reportedPrefixes } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
+import { reportStaleStore } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 
 export interface LogsOptions {
   task?: number;

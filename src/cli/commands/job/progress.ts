@@ -1,6 +1,6 @@
 // The progress and the exit code of a job's run. Pure.
 import type { JobRun } from '#model/generated.ts';
-import type { Progress } from '#cli/apply/rollout-progress.ts';
+import type { Progress } from '#ops/wait/rollout-progress.ts';
 
 type Task = NonNullable<JobRun['tasks']>[number];
 

@@ -5,10 +5,11 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { LogSubject } from '#plan/logs/subjects.ts';
 import { openMirror } from '#store/mirror.ts';
-import { reportStaleStore, silentLog } from '#cli/apply/wait.ts';
+import { reportStaleStore } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Context } from '#cli/context.ts';
-import { findKind, parseIds } from '#cli/kind.ts';
-import { checkExists, readOne } from '#cli/output/records.ts';
+import { findKind, parseIds } from '#ops/records/kinds.ts';
+import { checkExists, readOne } from '#ops/records/read.ts';
 import { Agents } from '#cli/agents.ts';
 import { LogReader, type LogsOptions } from './reader.ts';
 

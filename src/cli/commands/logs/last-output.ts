@@ -3,7 +3,7 @@
 import type { ServiceInstance } from '#model/generated.ts';
 import { logsPath } from '#api/agent-protocol.ts';
 import type { Context } from '#cli/context.ts';
-import { listKind } from '#cli/output/records.ts';
+import { listKind } from '#ops/records/read.ts';
 import { Agents, type LogOrigin } from '#cli/agents.ts';
 import { safe } from './print.ts';
 

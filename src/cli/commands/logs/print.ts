@@ -6,7 +6,7 @@ import { parseTimestamp } from '#model/time.ts';
 import { type LogItem, ownPrograms } from '#api/agent-protocol.ts';
 import { type LogSource, nextSource } from '#plan/logs/order.ts';
 import type { Context } from '#cli/context.ts';
-import { renderData, visibleInQuotes } from '#cli/output/records.ts';
+import { renderData, visibleInQuotes } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
 import type { LogOrigin } from '#cli/agents.ts';
 

@@ -7,7 +7,7 @@ import { timestamp } from '#model/time.ts';
 import type { LogItem } from '#api/agent-protocol.ts';
 import { openMirror } from '#store/mirror.ts';
 import type { Agents } from '#cli/agents.ts';
-import { silentLog } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { LogReader } from './reader.ts';
 

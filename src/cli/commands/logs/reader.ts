@@ -10,7 +10,7 @@ import { type LogQuery, logsPath } from '#api/agent-protocol.ts';
 import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, findRecords, listKind, notFound, readOne } from '#cli/output/records.ts';
+import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/records/read.ts';
 import type { Agents, LogOrigin } from '#cli/agents.ts';
 import { LogPrinter } from './print.ts';
 

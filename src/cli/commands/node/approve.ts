@@ -7,12 +7,13 @@ import { timestamp } from '#model/time.ts';
 import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/security/node-admission.ts';
 import { isMachine, shownMachines } from '#plan/security/waiting-machines.ts';
 import type { Write } from '#store/commit.ts';
-import { commitAudited, retryOnConflict } from '#cli/commands/audit/chain.ts';
-import { printChange, readValid } from '#cli/apply/update-record.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { readValid } from '#ops/records/change.ts';
+import { printChange } from '#cli/output/result.ts';
 import type { Context } from '#cli/context.ts';
 import { type NewNodeOptions, readClaimedNode, validated } from './join-target.ts';
-import { entryOf, type Found, listKind } from '#cli/output/records.ts';
-import { count } from '#cli/output/table.ts';
+import { entryOf, type Found, listKind } from '#ops/records/read.ts';
+import { count } from '#model/count.ts';
 import { printRecords } from '#cli/output/view.ts';
 
 /**
@@ -73,7 +74,11 @@ export async function approveMachine(context: Context, machineId: string, newNod
     return { nodeId, modRevision: await commitAudited(context, { writes }, [act]) };
   });
   const action = `approved: it joins as node/${settled.nodeId}`;
-  printChange(context, 'waiting-machine', [machineId], { changed: true, modRevision: settled.modRevision, action, already: '' });
+  printChange(
+    context,
+    { kind: 'waiting-machine', id: machineId, changed: true, mod_revision: settled.modRevision },
+    { done: action, already: '' },
+  );
   return exitCodes.done;
 }
 
@@ -87,7 +92,11 @@ export async function rejectMachine(context: Context, machineId: string): Promis
     const act = { action: 'machine_rejected', subject: `machine/${machineId}` };
     return { changed: true, modRevision: await commitAudited(context, { writes: [write] }, [act]) };
   });
-  printChange(context, 'waiting-machine', [machineId], { ...settled, action: 'rejected', already: 'is rejected already' });
+  printChange(
+    context,
+    { kind: 'waiting-machine', id: machineId, changed: settled.changed, mod_revision: settled.modRevision },
+    { done: 'rejected', already: 'is rejected already' },
+  );
   return exitCodes.done;
 }
 

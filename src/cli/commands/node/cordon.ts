@@ -6,7 +6,8 @@ import type { Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { changeRecord, printChange, progressContext, readValid } from '#cli/apply/update-record.ts';
+import { changeRecord, readValid } from '#ops/records/change.ts';
+import { printChange, progressContext } from '#cli/output/result.ts';
 import type { Context } from '#cli/context.ts';
 import { drainProgress } from './drain-progress.ts';
 import { waitRows } from '#cli/apply/wait.ts';
@@ -32,25 +33,25 @@ export function withIntent(node: Node, intent: Intent): Node {
   return intentOf(node) === intent && next.state === node.state ? node : next;
 }
 
-async function changeIntent(context: Context, node: string, intent: Intent, texts: { action: string; already: string }): Promise<void> {
+async function changeIntent(context: Context, node: string, intent: Intent, texts: { done: string; already: string }): Promise<void> {
   const settled = await changeRecord(context, 'node', [node], (record) => withIntent(record, intent));
-  printChange(context, 'node', [node], { ...settled, ...texts });
+  printChange(context, settled, texts);
 }
 
 export async function cordonNode(context: Context, node: string): Promise<number> {
-  await changeIntent(context, node, 'cordoned', { action: 'cordoned: it gets no new instances', already: 'is cordoned already' });
+  await changeIntent(context, node, 'cordoned', { done: 'cordoned: it gets no new instances', already: 'is cordoned already' });
   return exitCodes.done;
 }
 
 export async function uncordonNode(context: Context, node: string): Promise<number> {
-  await changeIntent(context, node, 'active', { action: 'active again', already: 'is active already' });
+  await changeIntent(context, node, 'active', { done: 'active again', already: 'is active already' });
   return exitCodes.done;
 }
 
 /** Drains a node; with `waitMs`, waits until it is empty. */
 export async function drainNode(context: Context, node: string, { waitMs }: { waitMs?: number }): Promise<number> {
   const { record } = await readValid(context, 'node', [node]);
-  await changeIntent(context, node, draining, { action: 'draining', already: 'is draining already' });
+  await changeIntent(context, node, draining, { done: 'draining', already: 'is draining already' });
   if (record.roles?.includes('ingress'))
     context.terminal.err(`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}\n`);
   if (waitMs === undefined) return exitCodes.done;

@@ -9,12 +9,13 @@ import { timestamp } from '#model/time.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
 import type { Write } from '#store/commit.ts';
-import { commitAudited, type OwnAct, retryOnConflict } from '#cli/commands/audit/chain.ts';
-import { humanContext } from '#cli/apply/update-record.ts';
+import { commitAudited, type OwnAct, retryOnConflict } from '#ops/audit/commit.ts';
+import { humanContext } from '#cli/output/result.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, type Found, listKind, notFound, readOne, renderData } from '#cli/output/records.ts';
+import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { revocationWrites } from '#cli/commands/cert/revocation-records.ts';
-import { count } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { refuseNodeInUse } from '#cli/commands/delete.ts';
 import { drainNode } from './cordon.ts';
 

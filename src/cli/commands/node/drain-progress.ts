@@ -4,8 +4,8 @@
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import type { Progress } from '#cli/apply/rollout-progress.ts';
-import { count } from '#cli/output/table.ts';
+import type { Progress } from '#ops/wait/rollout-progress.ts';
+import { count } from '#model/count.ts';
 
 const shown = 3;
 

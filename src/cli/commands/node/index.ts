@@ -1,6 +1,6 @@
 // Command line definitions of `node` and `audit`.
 import { type Command, InvalidArgumentError } from 'commander';
-import { parseDuration } from '#cli/output/duration.ts';
+import { parseDuration } from '#model/duration.ts';
 import { newNodeOptions } from './join-target.ts';
 import { about, type Run, waitMs, waitOption } from '#cli/command.ts';
 import { listAudit, verifyAudit } from '#cli/commands/audit/index.ts';

@@ -9,7 +9,7 @@ import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/security/node-admission.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, listKind, readOne } from '#cli/output/records.ts';
+import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {

@@ -5,13 +5,14 @@ import { sha256Hex } from '#model/digest.ts';
 import type { JoinToken } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { commitAudited, retryOnConflict } from '#cli/commands/audit/chain.ts';
-import { printChange, readValid } from '#cli/apply/update-record.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { readValid } from '#ops/records/change.ts';
+import { printChange } from '#cli/output/result.ts';
 import type { Context } from '#cli/context.ts';
-import { age } from '#cli/output/duration.ts';
+import { age } from '#model/duration.ts';
 import { findJoinTarget, type NewNodeOptions, readClaimedNode, validated } from './join-target.ts';
-import { renderData } from '#cli/output/records.ts';
-import { count } from '#cli/output/table.ts';
+import { renderData } from '#cli/output/result.ts';
+import { count } from '#model/count.ts';
 
 export interface TokenOptions extends NewNodeOptions {
   ttlMs: number;
@@ -81,10 +82,13 @@ export async function revokeToken(context: Context, id: string): Promise<number>
     const act = { action: 'token_revoked', subject: `token/${id}` };
     return { changed: true, modRevision: await commitAudited(context, { writes: [write] }, [act]) };
   });
-  printChange(context, 'join-token', [id], {
-    ...settled,
-    action: 'revoked: no more machines can join with it',
-    already: 'is revoked already',
-  });
+  printChange(
+    context,
+    { kind: 'join-token', id, changed: settled.changed, mod_revision: settled.modRevision },
+    {
+      done: 'revoked: no more machines can join with it',
+      already: 'is revoked already',
+    },
+  );
   return exitCodes.done;
 }

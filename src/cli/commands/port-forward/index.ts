@@ -5,10 +5,11 @@ import { prefixOf } from '#model/keys.ts';
 import type { Service } from '#model/generated.ts';
 import { openMirror } from '#store/mirror.ts';
 import { Agents } from '#cli/agents.ts';
-import { reportStaleStore, silentLog } from '#cli/apply/wait.ts';
+import { reportStaleStore } from '#cli/apply/wait.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { Context } from '#cli/context.ts';
-import { parseIds } from '#cli/kind.ts';
-import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#cli/output/records.ts';
+import { parseIds } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { type Destination, Forwarder } from './forwarder.ts';
 import { type PortPair, parsePorts } from './ports.ts';
 

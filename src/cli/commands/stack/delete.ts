@@ -1,12 +1,14 @@
 // stack delete STACK --force: deletes the services, jobs and policies of a stack. The data of its volumes stays.
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Volume } from '#model/generated.ts';
-import { humanContext } from '#cli/apply/update-record.ts';
+import { humanContext } from '#cli/output/result.ts';
 import { waitGone } from '#cli/apply/wait.ts';
 import { deleteAll, doomedOf } from '#cli/commands/delete.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, idsOfFound, listKind, renderData } from '#cli/output/records.ts';
-import { count, visible } from '#cli/output/table.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 import { findStack } from './records.ts';
 
 export async function deleteStack(context: Context, name: string, { force, waitMs }: { force: boolean; waitMs?: number }): Promise<number> {

@@ -1,7 +1,7 @@
 // stack list, stack status STACK.
 import { exitCodes } from '#model/errors.ts';
 import type { Context } from '#cli/context.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 import { findStack, listStacks } from './records.ts';
 import { isDone, readStates, type ServiceState, toneOf } from './state.ts';

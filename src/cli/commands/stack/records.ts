@@ -3,7 +3,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { Context } from '#cli/context.ts';
-import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#cli/output/records.ts';
+import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 
 export interface StackRecords {
   services: Found[];

@@ -3,11 +3,11 @@ import { replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
-import { obstacleOf, progressOf } from '#cli/apply/rollout-progress.ts';
+import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
 import { runProgress } from '#cli/commands/job/progress.ts';
 import type { Context } from '#cli/context.ts';
 import { programOf } from '#cli/output/columns.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#cli/output/records.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Tone } from '#cli/output/table.ts';
 
 export interface ServiceState {

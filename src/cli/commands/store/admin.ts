@@ -7,7 +7,7 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, readOne } from '#cli/output/records.ts';
+import { entryOf, readOne } from '#ops/records/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
 

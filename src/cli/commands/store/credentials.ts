@@ -10,9 +10,10 @@ import { type PersonRole, type StoreClient, storeUser } from '#plan/access/acces
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Write } from '#store/commit.ts';
 import { saveCredentials } from './client-config.ts';
-import { commitAudited } from '#cli/commands/audit/chain.ts';
+import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { listKind, renderData } from '#cli/output/records.ts';
+import { listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { asAdministrator } from './admin.ts';
 import type { CaSource, Issued } from './certificates.ts';

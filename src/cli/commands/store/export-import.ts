@@ -10,9 +10,9 @@ import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/copy.ts';
 import type { StoreContext } from '#cli/context.ts';
 import { isDirectory, readAccess, readDirectoryExport, readFileExport, writeDirectoryExport, writeFileExport } from './export-format.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { restoreUsers, saveUsers } from './restore-users.ts';
-import { count } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 
 /** Yields the items of all pages. Adds the number of skipped keys with a lease, and the revision, to `seen`. */
 async function* itemsOf(transfer: Transfer, seen: { leased: number; revision: number }, from = 0): AsyncGenerator<Item> {

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PhotonError } from '#model/errors.ts';
 import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import { parseDuration } from '#cli/output/duration.ts';
+import { parseDuration } from '#model/duration.ts';
 import type { CaSource } from './certificates.ts';
 import type { Run, RunOnStore } from '#cli/command.ts';
 

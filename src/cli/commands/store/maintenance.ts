@@ -3,7 +3,7 @@ import { exitCodes } from '#model/errors.ts';
 import { EtcdMaintenance, type MemberStatus } from '#store/etcd/maintenance.ts';
 import { bytesText } from '#cli/output/columns.ts';
 import type { StoreContext } from '#cli/context.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 
 export async function storeStatus({ connection, output, terminal }: StoreContext): Promise<number> {

@@ -10,14 +10,15 @@ import { isOlderAgent } from '#plan/cluster/reports/older-agents.ts';
 import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
-import { commitAudited } from '#cli/commands/audit/chain.ts';
+import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, type Found, idsOfFound, listKind, renderData } from '#cli/output/records.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
 import type { CaSource } from './certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
 import { flagsFor, lacksOf, type Member, writeMemberFiles } from './members.ts';
-import { count } from '#cli/output/table.ts';
+import { count } from '#model/count.ts';
 
 export interface SecureOptions {
   ca: CaSource;

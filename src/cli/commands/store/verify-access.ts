@@ -1,7 +1,7 @@
 // Checks as each client whether etcd allows exactly the access that this client needs.
 // Guarantees: changes nothing.
 import type { Store } from '#platform/ports.ts';
-import { testWrite } from '#cli/write-access.ts';
+import { testWrite } from '#ops/records/write-access.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { idFields, keyOf } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';

@@ -5,7 +5,8 @@ import type { NodeLoad } from '#plan/usage/usage.ts';
 import { rowsOf, type Subject } from '#plan/usage/rows.ts';
 import { Agents } from '#cli/agents.ts';
 import type { Context, Terminal } from '#cli/context.ts';
-import { checkExists, idsOfFound, listKind, renderData } from '#cli/output/records.ts';
+import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
+import { renderData } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 import { tableOf } from './table.ts';
 

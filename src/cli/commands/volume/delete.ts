@@ -7,11 +7,11 @@ import type { Volume } from '#model/generated.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Agents } from '#cli/agents.ts';
-import { changeOf, commitAudited } from '#cli/commands/audit/chain.ts';
+import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { nameOf } from '#cli/kind.ts';
+import { nameOf } from '#ops/records/kinds.ts';
 import { bytesText } from '#cli/output/columns.ts';
-import { renderData } from '#cli/output/records.ts';
+import { renderData } from '#cli/output/result.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
 export interface DeleteVolumeOptions {

@@ -5,7 +5,7 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type VolumeRow, volumeRows } from '#plan/volumes/rows.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import type { Agents } from '#cli/agents.ts';
-import { readSnapshot } from '#cli/cluster-snapshot.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
 import type { Context } from '#cli/context.ts';
 
 export interface Volumes {

@@ -5,7 +5,8 @@ import { PhotonError } from '#model/errors.ts';
 import type { AuditRecord, Service, Volume } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import { putAs, type TestContext, testContext } from '#cli/testing/context.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs } from '#ops/testing/context.ts';
 import { deleteVolume } from './delete.ts';
 import { list, show } from './index.ts';
 

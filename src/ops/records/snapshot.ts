@@ -1,18 +1,18 @@
-// Reads the cluster once as a controller sees it, so that commands can run the planner without writing.
+// Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
 import { cronSchedules } from '#platform/time/cron.ts';
 import { type Entry, parseEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
 import { type ClusterSnapshot, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import { memoryOfRecords } from '#plan/why/why.ts';
-import type { Context } from './context.ts';
+import type { OpContext } from '#ops/context.ts';
 
 /** `leader`: the value of the leader key. */
 export async function readSnapshot({
   clock,
   clusterId,
   store,
-}: Context): Promise<{ snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
+}: OpContext): Promise<{ snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
   const { kvs, revision } = await store.list(clusterPrefix(clusterId));
   const tables = emptyTables(clusterId);
   const events: Entry<Event>[] = [];

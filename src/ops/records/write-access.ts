@@ -3,7 +3,7 @@ import type { Operation, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { clusterIn, parseKey } from '#model/keys.ts';
 import { roleToWrite } from '#plan/access/access-roles.ts';
-import { nameOf } from './kind.ts';
+import { nameOf } from './kinds.ts';
 
 /** Fails like a write of these keys if the store denies it, but writes nothing: the guard never holds, and rights are checked first. */
 export async function testWrite(store: Store, keys: readonly string[]): Promise<void> {

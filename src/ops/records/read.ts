@@ -1,20 +1,18 @@
-// Reads records from the store, and formats them as documents.
-import { stringify } from 'yaml';
+// Reads records from the store, and turns them into documents.
 import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import type { Context } from '#cli/context.ts';
-import { documentKind, nameOf } from '#cli/kind.ts';
-import { visible } from './table.ts';
+import type { OpContext } from '#ops/context.ts';
+import { documentKind, nameOf } from './kinds.ts';
 
 /** A valid or invalid record. */
 export type Found = ParsedEntry;
 
 /** Throws if the cluster does not exist. Otherwise a typo in --cluster would stay unnoticed. */
-export async function checkExists({ store, clusterId }: Context): Promise<void> {
+export async function checkExists({ store, clusterId }: OpContext): Promise<void> {
   if ((await store.get(keyOf(clusterId, 'cluster'))).kv) return;
   // A client with access to only one cluster can't list the others.
   const { kvs } = await store.list(`${root}/`, { keysOnly: true }).catch(() => ({ kvs: [] }));
@@ -28,7 +26,7 @@ export async function checkExists({ store, clusterId }: Context): Promise<void> 
 }
 
 /** All records of a kind, or those below the given ids, sorted by key. */
-export async function listKind(context: Context, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
+export async function listKind(context: OpContext, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
   const { store, clusterId } = context;
   if (isReportedKind(kind)) return listReported(context, kind, ids);
   if (ids.length === idFields(kind).length) {
@@ -45,20 +43,20 @@ export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: rea
   return [prefixOf(clusterId, kind, ...ids), reportsPrefix(clusterId)];
 }
 
-async function listReported({ store, clusterId }: Context, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
+async function listReported({ store, clusterId }: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
   const lists = await Promise.all(reportedPrefixes(clusterId, kind, ids).map((prefix) => store.list(prefix)));
   const all = lists.flatMap(({ kvs }) => kvs).flatMap((kv) => parseEntry(clusterId, kv) ?? []);
   return all.filter((found) => kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id));
 }
 
 /** One record; undefined if it does not exist. */
-export async function readOne({ store, clusterId }: Context, kind: Kind, ids: readonly string[]): Promise<Found | undefined> {
+export async function readOne({ store, clusterId }: OpContext, kind: Kind, ids: readonly string[]): Promise<Found | undefined> {
   const { kv } = await store.get(keyOf(clusterId, kind, ...ids));
   return kv && parseEntry(clusterId, kv);
 }
 
 /** Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a single record. */
-export async function findRecords(context: Context, kind: Kind, ids: readonly string[]): Promise<{ found: Found[]; one: boolean }> {
+export async function findRecords(context: OpContext, kind: Kind, ids: readonly string[]): Promise<{ found: Found[]; one: boolean }> {
   const found = await listKind(context, kind, ids);
   if (found.length > 0) return { found, one: ids.length === idFields(kind).length };
   const all = await listKind(context, kind);
@@ -75,7 +73,7 @@ export async function findRecords(context: Context, kind: Kind, ids: readonly st
   throw notFound(context, kind, ids, all);
 }
 
-export function notFound({ clusterId }: Context, kind: Kind, ids: readonly string[], among: readonly Found[]): PhotonError {
+export function notFound({ clusterId }: OpContext, kind: Kind, ids: readonly string[], among: readonly Found[]): PhotonError {
   // An incomplete id is the first part of an id, or the last one.
   const known = among.map(idsOfFound).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
   const near = nearest(ids.join('/'), known);
@@ -117,16 +115,4 @@ export function invalidDocument({ kind, key, modRevision, problems, text }: Inva
 
 export function printable(found: Found): Record<string, unknown> {
   return found.ok ? documentOf(found.kind, found.entry) : invalidDocument(found.invalid);
-}
-
-/** Formats a value as JSON or YAML. A list becomes one JSON array, or a stream of YAML documents. */
-export function renderData(format: 'json' | 'yaml', value: unknown): string {
-  if (format === 'json') return visibleInQuotes(`${JSON.stringify(value, null, 2)}\n`);
-  const documents: unknown[] = Array.isArray(value) ? value : [value];
-  return visibleInQuotes(documents.map((document) => stringify(document, { lineWidth: 0, version: '1.2' })).join('---\n'));
-}
-
-/** Escapes the control characters that JSON and YAML leave in quoted texts. They would change a terminal. */
-export function visibleInQuotes(text: string): string {
-  return text.replaceAll(/[\u007f-\u009f]/g, visible);
 }

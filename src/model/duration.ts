@@ -1,5 +1,5 @@
 // Parses and formats durations.
-import { PhotonError } from '#model/errors.ts';
+import { PhotonError } from './errors.ts';
 
 const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 

@@ -1,4 +1,4 @@
-// Changes one record for commands such as `rollout pause` and `node drain`.
+// Changes one record for operations such as `rollout pause` and `node drain`.
 // Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an invalid record.
 import { type Entry, encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -6,14 +6,24 @@ import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { updateRecord } from '#store/update.ts';
-import type { Context } from '#cli/context.ts';
-import { commitChange } from '#cli/commands/audit/chain.ts';
+import type { OpContext } from '#ops/context.ts';
+import { commitChange } from '#ops/audit/commit.ts';
 import { sameJson } from '#model/json.ts';
-import { nameOf } from '#cli/kind.ts';
-import { entryOf, type Found, listKind, notFound, readOne, renderData } from '#cli/output/records.ts';
+import { nameOf } from './kinds.ts';
+import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
+
+/** The result of an operation that changes one record. */
+export interface Changed {
+  kind: Kind;
+  id: string;
+  /** False if the record already had the desired state. */
+  changed: boolean;
+  /** The mod_revision that has the desired state. */
+  mod_revision: number;
+}
 
 /** Reads a record. If the record is missing or invalid, throws an error that names the next step. */
-export async function readValid<K extends Kind>(context: Context, kind: K, ids: readonly string[]): Promise<Entry<RecordByKind[K]>> {
+export async function readValid<K extends Kind>(context: OpContext, kind: K, ids: readonly string[]): Promise<Entry<RecordByKind[K]>> {
   const found = await readOne(context, kind, ids);
   if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
   return validOf(found, kind, ids);
@@ -29,13 +39,13 @@ function validOf<K extends Kind>(found: Found, kind: K, ids: readonly string[]):
   });
 }
 
-/** Changes a record and returns the mod_revision that has the requested state. May call `change` several times. */
+/** Changes a record with its audit record; may call `change` several times. Throws `not_found` or `invalid_record`. */
 export async function changeRecord<K extends Kind>(
-  context: Context,
+  context: OpContext,
   kind: K,
   ids: readonly string[],
   change: (record: RecordByKind[K]) => RecordByKind[K],
-): Promise<{ changed: boolean; modRevision: number }> {
+): Promise<Changed> {
   const name = nameOf(kind, ids);
   const all = await listKind(context, kind);
   const key = keyOf(context.clusterId, kind, ...ids);
@@ -57,31 +67,5 @@ export async function changeRecord<K extends Kind>(
     },
     { write: (write, text) => commitChange(context, write, text) },
   );
-  return { changed, modRevision: changed ? revision : (before?.modRevision ?? revision) };
-}
-
-/** Prints the result of a change: one line, or JSON or YAML. */
-export function printChange(
-  { output, terminal }: Context,
-  kind: Kind,
-  ids: readonly string[],
-  outcome: { changed: boolean; modRevision: number; action: string; already: string },
-): void {
-  const action = outcome.changed ? outcome.action : 'unchanged';
-  if (output === 'json' || output === 'yaml') {
-    terminal.out(renderData(output, { kind, id: ids.join('/'), action, mod_revision: outcome.modRevision }));
-  } else terminal.out(`${nameOf(kind, ids)} ${outcome.changed ? outcome.action : outcome.already}\n`);
-}
-
-/** Prints for people in any case: to stderr if stdout is JSON or YAML. */
-export function humanContext(context: Context): Context {
-  const progress = progressContext(context);
-  return progress === context ? context : { ...progress, output: 'table' };
-}
-
-/** Sends progress to stderr if stdout is JSON or YAML. */
-export function progressContext(context: Context): Context {
-  const { output, terminal } = context;
-  if (output !== 'json' && output !== 'yaml') return context;
-  return { ...context, terminal: { ...terminal, out: terminal.err, interactive: false, colour: false } };
+  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
 }

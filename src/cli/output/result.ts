@@ -1,0 +1,59 @@
+// Prints the results of operations. The only place that knows the output formats: JSON and YAML are the result itself.
+import { stringify } from 'yaml';
+import type { Changed } from '#ops/records/change.ts';
+import type { Context, StoreContext } from '#cli/context.ts';
+import { visible } from './table.ts';
+
+/** Prints a result as JSON or YAML, or calls `print` to show it to people. */
+export function printResult<R>(
+  { output, terminal }: Pick<StoreContext, 'output' | 'terminal'>,
+  result: R,
+  print: (result: R) => void,
+): void {
+  if (output === 'json' || output === 'yaml') terminal.out(renderData(output, result));
+  else print(result);
+}
+
+/** Whether stdout is for programs: it has only results, as JSON or YAML. */
+export function printsData({ output }: Pick<StoreContext, 'output'>): boolean {
+  return output === 'json' || output === 'yaml';
+}
+
+/** Prints the change of one record as one line: its name and `done`, or `already` if nothing changed. */
+export function printChange(context: Context, result: Changed, texts: { done: string; already: string }): void {
+  printResult(context, result, ({ kind, id, changed }) => context.terminal.out(`${kind}/${id} ${changed ? texts.done : texts.already}\n`));
+}
+
+/** Runs an operation that reports progress: passes each event to `print`, and returns the result. */
+export async function follow<E, R>(operation: AsyncGenerator<E, R>, print: (event: E) => void): Promise<R> {
+  for (;;) {
+    const next = await operation.next();
+    if (next.done) return next.value;
+    print(next.value);
+  }
+}
+
+/** Prints for people in any case: to stderr if stdout is JSON or YAML. */
+export function humanContext(context: Context): Context {
+  const progress = progressContext(context);
+  return progress === context ? context : { ...progress, output: 'table' };
+}
+
+/** Sends progress to stderr if stdout is JSON or YAML. */
+export function progressContext(context: Context): Context {
+  const { terminal } = context;
+  if (!printsData(context)) return context;
+  return { ...context, terminal: { ...terminal, out: terminal.err, interactive: false, colour: false } };
+}
+
+/** Formats a value as JSON or YAML. A list becomes one JSON array, or a stream of YAML documents. */
+export function renderData(format: 'json' | 'yaml', value: unknown): string {
+  if (format === 'json') return visibleInQuotes(`${JSON.stringify(value, null, 2)}\n`);
+  const documents: unknown[] = Array.isArray(value) ? value : [value];
+  return visibleInQuotes(documents.map((document) => stringify(document, { lineWidth: 0, version: '1.2' })).join('---\n'));
+}
+
+/** Escapes the control characters that JSON and YAML leave in quoted texts. They would change a terminal. */
+export function visibleInQuotes(text: string): string {
+  return text.replaceAll(/[\u007f-\u009f]/g, visible);
+}

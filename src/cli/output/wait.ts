@@ -1,0 +1,104 @@
+// Shows the progress of a wait: in place on a terminal, else one line for each change.
+import type { Clock } from '#platform/ports.ts';
+import { age } from '#model/duration.ts';
+import { exitCodes } from '#model/errors.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import type { StoreEvent } from '#ops/stream.ts';
+import type { Progress } from '#ops/wait/rollout-progress.ts';
+import type { Wait, WaitResult } from '#ops/wait/rows.ts';
+import type { Context, Terminal } from '#cli/context.ts';
+import { follow, progressContext } from './result.ts';
+import { cut, paint, visible } from './table.ts';
+
+const redrawMs = 1000;
+
+const codes: Record<WaitResult['outcome'], number> = {
+  done: exitCodes.done,
+  failed: exitCodes.failed,
+  timed_out: exitCodes.timedOut,
+  interrupted: exitCodes.interrupted,
+};
+
+export function printStoreEvent({ terminal, endpoints }: Context, { reachable }: StoreEvent): void {
+  terminal.err(`the store at ${endpoints.join(', ')} ${reachable ? 'answers again' : 'does not answer; waiting for it'}\n`);
+}
+
+/** Shows a wait until its end, and returns its exit code. `timeoutMs` is only for the message. */
+export async function showWait(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
+  const { clock, endpoints, terminal } = progressContext(context);
+  const board = new Board(terminal, clock);
+  const ticking = terminal.interactive ? tick(clock, () => board.redraw()) : undefined;
+  const { outcome, pending, cause } = await follow(wait, (event) =>
+    event.type === 'store' ? printStoreEvent(context, event) : board.show(event.rows),
+  ).finally(() => {
+    ticking?.cancel();
+    board.close();
+  });
+  if (outcome === 'interrupted') terminal.err('interrupted; the change was written and the cluster continues\n');
+  if (outcome === 'timed_out') terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
+  if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader')}\n`);
+  if (cause === 'store_unreachable') terminal.err(`the store did not answer: ${endpoints.join(', ')}\n`);
+  else if (outcome === 'timed_out' || outcome === 'failed') {
+    if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
+    if (pending?.about !== undefined) terminal.err(`for details: photoncloud-ctl why ${pending.about}\n`);
+  }
+  return codes[outcome];
+}
+
+function tick(clock: Clock, run: () => void): { cancel(): void } {
+  let timer = clock.after(redrawMs, again);
+  function again(): void {
+    run();
+    timer = clock.after(redrawMs, again);
+  }
+  return { cancel: () => timer.cancel() };
+}
+
+/** Prints the progress of several services. */
+class Board {
+  readonly #terminal: Terminal;
+  readonly #clock: Clock;
+  readonly #startedMs: number;
+  #shown: string[] = [];
+  #drawn = 0;
+
+  constructor(terminal: Terminal, clock: Clock) {
+    this.#terminal = terminal;
+    this.#clock = clock;
+    this.#startedMs = clock.monotonic();
+  }
+
+  show(all: readonly (Progress & { name: string })[]): void {
+    const width = Math.max(...all.map(({ name }) => name.length));
+    const lines = all.map((one) => {
+      const tone = one.state === 'done' ? 'good' : one.state === 'failed' ? 'bad' : 'warn';
+      const { interactive, colour, columns } = this.#terminal;
+      // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.
+      const text = interactive ? cut(visible(one.text), columns - width - 3) : visible(one.text);
+      return `${one.name.padEnd(width)}  ${paint(text, tone, colour)}`;
+    });
+    const before = this.#shown;
+    this.#shown = lines;
+    if (this.#terminal.interactive) this.redraw();
+    else for (const [at, line] of lines.entries()) if (line !== before[at]) this.#terminal.out(`${line}\n`);
+  }
+
+  /** Draws the last lines again with the current waiting time. */
+  redraw(): void {
+    this.#draw(this.#shown);
+  }
+
+  #draw(lines: readonly string[]): void {
+    const up = this.#drawn > 0 ? `\u001b[${this.#drawn}A` : '';
+    const elapsed = age(this.#clock.monotonic() - this.#startedMs);
+    this.#terminal.out(
+      `${up}${[...lines, paint(`waited ${elapsed}`, 'dim', this.#terminal.colour)].map((line) => `\u001b[2K${line}\n`).join('')}`,
+    );
+    this.#drawn = lines.length + 1;
+  }
+
+  /** Removes the last line, which only shows the time. */
+  close(): void {
+    if (this.#drawn > 0) this.#terminal.out('\u001b[1A\u001b[2K');
+  }
+}

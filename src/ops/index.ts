@@ -1,0 +1,20 @@
+// Every operation on a cluster: `(context, input) => Promise<Result>`, or an async generator that yields progress and returns the result.
+// Input, progress and results are plain data. An operation never prints, knows no exit code and reads no local file.
+
+// Writing records
+
+// Reading records
+
+// Explaining
+
+// Rollouts
+export { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
+export { waitGone, waitServices } from './wait/services.ts';
+
+// Jobs and stacks
+
+// Nodes and certificates
+
+// Policies and audit
+
+// Through agents

@@ -1,0 +1,190 @@
+// Shows and controls the rollouts of a service.
+// Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
+import { healthOfRevision, updateOf } from '#model/defaults.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Entry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
+import type { OpContext } from './context.ts';
+import { type Changed, changeRecord, readValid } from './records/change.ts';
+import { entryOf, listKind, readOne } from './records/read.ts';
+import { obstacleOf } from './wait/rollout-progress.ts';
+
+interface OfService {
+  service: string;
+}
+
+/** Refuses services without rollouts: jobs, and services that PhotonCloud does not start. */
+function checkRollsOut(service: Service): void {
+  if (service.run && service.kind !== 'job') return;
+  const why = service.run ? 'each run of a job uses the current spec' : 'PhotonCloud starts no instances of a service without run';
+  throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
+}
+
+async function changeService(context: OpContext, name: string, change: (service: Service) => Service): Promise<Changed> {
+  return changeRecord(context, 'service', [name], (service) => {
+    checkRollsOut(service);
+    return change(service);
+  });
+}
+
+function withPause(service: Service, paused: boolean): Service {
+  const { paused: _before, ...rest } = service.update ?? {};
+  const update = { ...rest, ...(paused && { paused }) };
+  const { update: _update, ...others } = service;
+  return Object.keys(update).length === 0 ? others : { ...others, update };
+}
+
+/** Stops replacing instances; those that run stay. */
+export function pauseRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  return changeService(context, name, (service) => (updateOf(service).paused ? service : withPause(service, true)));
+}
+
+/** Continues a paused rollout. */
+export function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  return changeService(context, name, (service) => (updateOf(service).paused ? withPause(service, false) : service));
+}
+
+/** Replaces every instance with a new one of the same spec, in a rollout. Throws `conflict` if the rollout is paused. */
+export function restartService(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  // Computed once, so that a repeated write is still one restart.
+  let raised: number | undefined;
+  return changeService(context, name, (service) => {
+    if (updateOf(service).paused)
+      throw new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
+        where: `service/${name}`,
+        next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
+      });
+    raised ??= (service.restart ?? 0) + 1;
+    return { ...service, restart: Math.max(raised, service.restart ?? 0) };
+  });
+}
+
+async function revisionsOf(context: OpContext, name: string): Promise<Entry<ServiceRevision>[]> {
+  const found = await listKind(context, 'revision', [name]);
+  const entries = found.flatMap((one) => (entryOf(one) as Entry<ServiceRevision> | undefined) ?? []);
+  return entries.sort((a, b) => (b.record.number ?? 0) - (a.record.number ?? 0) || b.createRevision - a.createRevision);
+}
+
+async function statusOf(context: OpContext, name: string): Promise<ServiceStatus | undefined> {
+  const found = await readOne(context, 'service-status', [name]);
+  return found && (entryOf(found)?.record as ServiceStatus | undefined);
+}
+
+/** A shorter prefix could match a revision's id by accident. */
+const leastPrefix = 6;
+
+/** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
+function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
+  if (revision === requested) return true;
+  if (/^[0-9]+$/.test(requested)) return number === Number(requested);
+  return requested.length >= leastPrefix && revision.startsWith(requested);
+}
+
+/** The target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
+export function undoTarget(
+  service: Service,
+  revisions: readonly ServiceRevision[],
+  status: ServiceStatus | undefined,
+  requested: string | undefined,
+): ServiceRevision {
+  const known = revisions.map(({ number, revision }) => `${number ?? '?'} (${revision})`).join(', ');
+  const where = `service/${service.name}`;
+  if (requested !== undefined) {
+    const found = revisions.filter((one) => isNamed(one, requested));
+    const [chosen] = found;
+    if (chosen && found.length === 1) return chosen;
+    const problem = chosen ? `${JSON.stringify(requested)} matches several revisions` : `has no revision ${JSON.stringify(requested)}`;
+    const expected = known
+      ? `the number or at least ${leastPrefix} digits of the id of one of ${known}`
+      : 'a revision; none is recorded yet';
+    throw new PhotonError('invalid_argument', problem, { where, expected });
+  }
+  const chosen = previousRevision(service, revisions, status);
+  if (chosen) return chosen;
+  throw new PhotonError('not_found', 'there is no previous revision to return to', {
+    where,
+    next: `List the recorded revisions: photoncloud-ctl rollout history ${service.name}`,
+  });
+}
+
+export interface Undone extends Changed {
+  /** The revision that the service returns to. */
+  target: ServiceRevision;
+  /** The rollout was paused, and continues. */
+  resumed: boolean;
+}
+
+/** Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws as `undoTarget`. */
+export async function undoRollout(context: OpContext, input: OfService & { toRevision?: string | undefined }): Promise<Undone> {
+  const { service: name, toRevision } = input;
+  const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
+  const records = revisions.map(({ record }) => record);
+  let target!: ServiceRevision;
+  let resumed = false;
+  const changed = await changeService(context, name, (service) => {
+    target = undoTarget(service, records, status, toRevision);
+    resumed = updateOf(service).paused;
+    const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
+    const { extra_ports: _extraPorts, health: _health, ...others } = rest;
+    const { health: recorded, ...spec } = target.spec;
+    const health = healthOfRevision(service.health, recorded);
+    return { ...others, ...spec, ...(health && { health }) };
+  });
+  return { ...changed, target, resumed };
+}
+
+/** The revision of new instances: the requested one, or the previous one if the requested one failed. */
+function currentRevision(service: Service, status: ServiceStatus | undefined): string | undefined {
+  const requested = revisionOf(service);
+  const { rollout } = status ?? {};
+  const returned = rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed');
+  return (returned ? rollout?.from_revision : undefined) ?? requested;
+}
+
+/** The recorded revisions, newest first. `current`: new instances get this one. */
+export async function rolloutHistory(
+  context: OpContext,
+  { service: name }: OfService,
+): Promise<(ServiceRevision & { current: boolean })[]> {
+  const { record: service } = await readValid(context, 'service', [name]);
+  checkRollsOut(service);
+  const current = currentRevision(service, await statusOf(context, name));
+  return (await revisionsOf(context, name)).map(({ record }) => ({ ...record, current: record.revision === current }));
+}
+
+/** The fields of the status are absent until a controller has written one. */
+export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | 'ready' | 'updated' | 'blocked' | 'rollout'>> {
+  service: string;
+  /** Of the service's record. */
+  mod_revision: number;
+  /** A controller has seen this mod_revision. */
+  observed: boolean;
+  /** The first thing that blocks the rollout, as one line. */
+  obstacle?: string;
+}
+
+/** The progress of the newest rollout. */
+export async function rolloutStatus(context: OpContext, { service }: OfService): Promise<RolloutStatus> {
+  const { record, modRevision } = await readValid(context, 'service', [service]);
+  checkRollsOut(record);
+  const status = await statusOf(context, service);
+  if (!status) return { service, mod_revision: modRevision, observed: false };
+  const { desired, ready, updated, blocked, rollout } = status;
+  const instances = (await listKind(context, 'instance', [service])).flatMap(
+    (one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? [],
+  );
+  const found = obstacleOf(service, status, instances);
+  return {
+    service,
+    mod_revision: modRevision,
+    observed: status.observed_mod_revision >= modRevision,
+    desired,
+    ready,
+    updated,
+    blocked,
+    ...(rollout && { rollout }),
+    ...(found && { obstacle: `${found.what}${found.reason}: ${found.message}` }),
+  };
+}

@@ -1,0 +1,56 @@
+// A cluster in a simulated store, for tests of operations.
+import assert from 'node:assert/strict';
+import { seededRandom } from '#platform/random.ts';
+import { SimulatedClock } from '#platform/time/clock.ts';
+import type { OpContext } from '#ops/context.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { openAuditChain } from '#store/audit/chain.ts';
+import { MemoryStore } from '#store/testing/memory-store.ts';
+
+const key = generateKey().privateKey;
+
+export interface TestOpContext extends OpContext {
+  memory: MemoryStore;
+  clock: SimulatedClock;
+}
+
+/** A cluster `demo` without records. */
+export function opContext(): TestOpContext {
+  const clock = new SimulatedClock(Date.UTC(2026, 11, 1));
+  const memory = new MemoryStore(clock);
+  const store = memory.client('ctl');
+  return {
+    store,
+    clusterId: 'demo',
+    random: seededRandom(1),
+    operator: 'anna@ops-1',
+    audit: openAuditChain({ store, clusterId: 'demo', clock, name: 'ctl anna@ops-1', key }),
+    signal: new AbortController().signal,
+    clock,
+    memory,
+  };
+}
+
+/** Writes a record or any text, as another writer would. */
+export async function putAs(context: OpContext, key: string, value: unknown): Promise<number> {
+  const text = typeof value === 'string' ? value : JSON.stringify(value);
+  return (await context.store.transact([], [{ type: 'put', key, value: text }])).revision;
+}
+
+/** Advances the clock until the promise settles. */
+export async function settle<T>({ clock }: TestOpContext, waiting: Promise<T>): Promise<T> {
+  const state = { isSettled: false };
+  void Promise.allSettled([waiting]).then(() => (state.isSettled = true));
+  for (let turn = 0; turn < 1000 && !state.isSettled; turn++) await clock.advance(100);
+  return state.isSettled ? waiting : assert.fail('it never ended');
+}
+
+/** Runs an operation with progress to its end. */
+export async function collect<E, R>(operation: AsyncGenerator<E, R>): Promise<{ events: E[]; result: R }> {
+  const events: E[] = [];
+  for (;;) {
+    const next = await operation.next();
+    if (next.done) return { events, result: next.value };
+    events.push(next.value);
+  }
+}

@@ -1,0 +1,44 @@
+// Runs tours: each calls some operations on a new simulated cluster, and checks their results.
+import assert from 'node:assert/strict';
+import { canonicalJson } from '#model/digest.ts';
+import * as operations from '#ops/index.ts';
+import { opContext, type TestOpContext } from './context.ts';
+
+export type Tour = (ops: typeof operations, context: TestOpContext) => Promise<void>;
+
+type Operation = (...given: unknown[]) => Promise<unknown> | AsyncGenerator<unknown, unknown>;
+
+/** Throws if an operation never returned a result, or if input, progress or a result would not survive JSON. */
+export async function runTours(tours: readonly Tour[]): Promise<void> {
+  const missing = new Set(Object.keys(operations));
+  const checked = (name: string, operation: Operation): Operation => {
+    const plain = <T>(value: T): T => {
+      if (value !== undefined) assert.deepEqual(JSON.parse(canonicalJson(value)), withoutUndefined(value), `${name} needs plain data`);
+      return value;
+    };
+    const finish = (result: unknown): unknown => {
+      missing.delete(name);
+      return plain(result);
+    };
+    async function* progress(events: AsyncGenerator<unknown, unknown>): AsyncGenerator<unknown, unknown> {
+      for (let next = await events.next(); ; next = await events.next()) {
+        if (next.done) return finish(next.value);
+        yield plain(next.value);
+      }
+    }
+    return (context, ...input) => {
+      const result = operation(context, ...plain(input));
+      return result instanceof Promise ? result.then(finish) : progress(result);
+    };
+  };
+  const ops = Object.fromEntries(Object.entries(operations).map(([name, one]) => [name, checked(name, one as Operation)]));
+  for (const tour of tours) await tour(ops as unknown as typeof operations, opContext());
+  assert.deepEqual([...missing], [], 'no tour runs these operations to their end');
+}
+
+function withoutUndefined(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutUndefined);
+  if (typeof value !== 'object' || value === null || ![Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null))
+    return value;
+  return Object.fromEntries(Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, withoutUndefined(one)]])));
+}

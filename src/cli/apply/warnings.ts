@@ -19,7 +19,7 @@ import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mt
 import { anyService } from '#plan/security/policy-order.ts';
 import type { Context } from '#cli/context.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
-import { describeIncomplete, policiesWith, readSuggestions } from '#cli/policy-suggestions.ts';
+import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
 
 const serviceOf = (change: Change): Service => change.record as Service;
 

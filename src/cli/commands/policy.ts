@@ -11,7 +11,7 @@ import type { Context } from '#cli/context.ts';
 import { documentKind } from '#ops/records/kinds.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
-import { describeIncomplete, readSuggestions } from '#cli/policy-suggestions.ts';
+import { describeIncomplete, readSuggestions } from '#ops/policies/suggestions.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 
 export async function explainPolicy(context: Context, source: string, target: string): Promise<number> {

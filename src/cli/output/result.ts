@@ -14,6 +14,13 @@ export function printResult<R>(
   else print(result);
 }
 
+/** Prints one event of a stream as one line of JSON or one YAML document, or calls `print` to show it to people. */
+export function printEvent<E>({ output, terminal }: Pick<StoreContext, 'output' | 'terminal'>, event: E, print: (event: E) => void): void {
+  if (output === 'json') terminal.out(visibleInQuotes(`${JSON.stringify(event)}\n`));
+  else if (output === 'yaml') terminal.out(`---\n${renderData(output, event)}`);
+  else print(event);
+}
+
 /** Whether stdout is for programs: it has only results, as JSON or YAML. */
 export function printsData({ output }: Pick<StoreContext, 'output'>): boolean {
   return output === 'json' || output === 'yaml';

@@ -3,12 +3,12 @@ import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/g
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { meshModeOf } from '#model/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/security/suggested-policies.ts';
-import type { Context } from './context.ts';
+import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 
-/** `written`: policies that are about to be written, which replace those in the store. */
+/** Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the store. */
 export async function readSuggestions(
-  context: Context,
+  context: OpContext,
   { environment }: Pick<ClusterMeta, 'environment'>,
   written: readonly MTLSPolicy[] = [],
 ): Promise<Suggestions> {
@@ -35,7 +35,7 @@ export async function readSuggestions(
 }
 
 /** The policies in the store after others are written. */
-export async function policiesWith(context: Context, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
+export async function policiesWith(context: OpContext, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
   const existing = await recordsOf(context, 'policy');
   return [...new Map([...existing, ...written].map((policy) => [policy.policy_id, policy])).values()];
 }
@@ -47,7 +47,7 @@ export function describeIncomplete({ incomplete }: Suggestions): string | undefi
   return `callers may be missing, as these nodes have not reported them for a whole day: ${nodes}`;
 }
 
-async function recordsOf<K extends Kind>(context: Context, kind: K): Promise<RecordByKind[K][]> {
+async function recordsOf<K extends Kind>(context: OpContext, kind: K): Promise<RecordByKind[K][]> {
   return (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
 }
 

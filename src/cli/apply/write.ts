@@ -1,7 +1,7 @@
 // Writes records without overwriting concurrent changes.
 // Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
 // as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
-import { encodeRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
+import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
@@ -17,6 +17,7 @@ import { type Difference, describeDifference, differences } from '#ops/records/d
 import { isObject, sameJson } from '#model/json.ts';
 import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
+import { lastReadable, previousRecord } from '#ops/records/history.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
 import type { Change, Verdict } from './change.ts';
@@ -160,38 +161,6 @@ async function checkReadAt(context: Context, manifest: Manifest, kv: KeyValue | 
       where,
       next: 'Read it again and repeat the change',
     });
-  }
-}
-
-/** Limit of invalid versions to skip in the search for a valid one. */
-const looksBack = 16;
-
-/** The last valid version of a record before `modRevision`. */
-export async function lastReadable(
-  context: Context,
-  key: string,
-  modRevision: number,
-): Promise<Extract<ParsedEntry, { ok: true }> | undefined> {
-  let before = modRevision;
-  for (let look = 0; look < looksBack; look++) {
-    const previous = await previousRecord(context, key, before - 1);
-    if (!previous || previous.ok) return previous;
-    before = previous.invalid.modRevision;
-  }
-  return undefined;
-}
-
-/** The record at an earlier revision; undefined if it did not exist or the store has compacted it. */
-async function previousRecord({ store, clusterId }: Context, key: string, revision: number): Promise<ParsedEntry | undefined> {
-  try {
-    const { kvs } = await store.list(key, { revision });
-    const kv = kvs.find((one) => one.key === key);
-    return kv && parseEntry(clusterId, kv);
-  } catch (thrown) {
-    // Compacted, or not a revision of this store. Without the earlier version the caller reports a conflict.
-    if (thrown instanceof PhotonError && thrown.class !== 'retryable') return undefined;
-    if (thrown instanceof PhotonError && thrown.code === 'store_compacted') return undefined;
-    throw thrown;
   }
 }
 

@@ -1,12 +1,9 @@
 // delete KIND ID… [--force] [--wait[=TIMEOUT]]: deletes records, unless the cluster still needs them.
-import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { encodeRecord } from '#model/entry.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Node, Volume } from '#model/generated.ts';
-import { clusterPrefix, idFields } from '#model/keys.ts';
+import type { Volume } from '#model/generated.ts';
+import { idFields } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
-import { leftOnNodes } from '#plan/cluster/nodes/drain.ts';
-import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
-import { dataOn } from '#plan/volumes/placement.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import { dataOf } from '#cli/apply/warnings.ts';
 import type { Context } from '#cli/context.ts';
@@ -14,7 +11,7 @@ import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } f
 import { entryOf, type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
-import { count } from '#model/count.ts';
+import { refuseNodeInUse } from '#ops/records/node-in-use.ts';
 import { waitGone } from '#cli/apply/wait.ts';
 
 export interface DeleteOptions {
@@ -113,34 +110,6 @@ async function checkMayGo(context: Context, kind: Kind, ids: readonly string[], 
     });
   }
   if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
-}
-
-/** Refuses a node that still has instances or data. */
-export async function refuseNodeInUse(context: Context, id: string, found: Found): Promise<void> {
-  const tables = await readTables(context);
-  const left = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
-  const data = dataOn(tables, id);
-  if (left === 0 && data.length > 0)
-    throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would start without it`, {
-      where: nameOf('node', [id]),
-      next: `Release the data: photoncloud-ctl delete volume ${data.join(' ')}; or use --force`,
-    });
-  if (left === 0) return;
-  const node = entryOf(found)?.record as Node | undefined;
-  const next =
-    node?.state === 'failed'
-      ? `The node has failed, and they wait for it. If the machine is lost for good, replace them elsewhere, without the data on its disk: photoncloud-ctl node delete ${id} --force`
-      : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
-  throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, { where: nameOf('node', [id]), next });
-}
-
-async function readTables({ clusterId, store }: Context): Promise<ClusterTables> {
-  const tables = emptyTables(clusterId);
-  for (const kv of (await store.list(clusterPrefix(clusterId))).kvs) {
-    const parsed = parseEntry(clusterId, kv);
-    if (parsed) putParsed(tables, parsed);
-  }
-  return tables;
 }
 
 /** Deletes records that have not changed since they were read. Returns the results for -o json and yaml, and prints them otherwise. */

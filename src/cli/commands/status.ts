@@ -29,7 +29,7 @@ import { known } from './doctor/collect.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
-import { lastReadable } from '#cli/apply/write.ts';
+import { lastReadable } from '#ops/records/history.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
 import { count } from '#model/count.ts';
 import { ofKind, viewOf } from '#cli/output/view.ts';

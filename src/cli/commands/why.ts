@@ -20,7 +20,7 @@ import { findKind, kindOf } from '#ops/records/kinds.ts';
 import { renderData } from '#cli/output/result.ts';
 import { readSnapshot } from '#ops/records/snapshot.ts';
 import { paint, visible } from '#cli/output/table.ts';
-import { checkCluster } from '#cli/apply/write.ts';
+import { checkExists } from '#ops/records/read.ts';
 
 export async function why(context: Context, args: readonly string[]): Promise<number> {
   const { output, terminal } = context;
@@ -30,7 +30,7 @@ export async function why(context: Context, args: readonly string[]): Promise<nu
   const subject = subjectOf(tables, args);
   const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull }, subject);
   if (!explanation) {
-    await checkCluster(context, []);
+    await checkExists(context);
     throw missing(tables, subject);
   }
   if (output === 'json' || output === 'yaml') terminal.out(renderData(output, explanation));

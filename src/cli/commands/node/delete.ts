@@ -16,7 +16,7 @@ import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/r
 import { renderData } from '#cli/output/result.ts';
 import { revocationWrites } from '#cli/commands/cert/revocation-records.ts';
 import { count } from '#model/count.ts';
-import { refuseNodeInUse } from '#cli/commands/delete.ts';
+import { refuseNodeInUse } from '#ops/records/node-in-use.ts';
 import { drainNode } from './cordon.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */

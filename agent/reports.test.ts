@@ -1,11 +1,10 @@
-// Tests what an agent reports beside earlier agents and without a controller. The test bed copies the reports, like a controller.
+// Tests what an agent reports with and without a controller. The test bed copies the reports, like a controller.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
+import type { InstanceReport } from '#model/generated.ts';
 import { clusterPrefix, keyOf, reportsPrefix } from '#model/keys.ts';
 import { type Bed, cluster, withBed } from './testing/testbed.ts';
 
-const instanceKey = keyOf(cluster, 'instance', 'web', 'web-0');
 const reportOf = (bed: Bed) => bed.read<InstanceReport>(keyOf(cluster, 'instance-report', 'node-1', 'web', 'web-0'));
 
 test('an agent writes only its liveness and its reports', () =>
@@ -30,36 +29,6 @@ test('an agent writes only its liveness and its reports', () =>
       [...written].filter((key) => !own.some((prefix) => key.startsWith(prefix))),
       [],
     );
-  }));
-
-test('after an upgrade, the agent continues the records of the earlier version, and no state changes', () =>
-  withBed(async (bed) => {
-    await bed.cluster('node-1');
-    const { life } = bed.run();
-    await bed.assign('web-0');
-    const before = await bed.untilState('web-0', 'ready');
-    life.end();
-    // The earlier version wrote the records only.
-    bed.setController(false);
-    await bed.delete(...(await bed.hand.list(reportsPrefix(cluster, 'node-1'))).kvs.map(({ key }) => key));
-    await bed.put(instanceKey, { ...before, restarts: 3 });
-    bed.setController(true);
-    const states = new Set<string>();
-    bed.store.client('witness').watch(instanceKey, bed.store.revision, {
-      onEvents: (events) => events.forEach(({ kv }) => states.add((JSON.parse(kv.value) as ServiceInstance).state)),
-      onEnd: () => undefined,
-    });
-    bed.run();
-    await bed.clock.until(
-      async () => (await bed.read<NodeReport>(keyOf(cluster, 'node-report', 'node-1'))) !== undefined,
-      60_000,
-      'a report',
-    );
-    await bed.clock.advance(60_000);
-    assert.deepEqual([...states], ['ready']);
-    bed.host.crashUnit('web-0', 1);
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.restarts === 4, 60_000, 'the restart to be counted');
-    await bed.untilState('web-0', 'ready');
   }));
 
 test('without a controller, a crashed app restarts at its address, and its record changes when a controller leads again', () =>

@@ -52,6 +52,6 @@ test("only the port that an agent reports as in use is avoided, never a number i
   };
   const problem = 'could not start example/web@sha256:41ab: Bind for 10.0.0.1:20003 failed: port is already allocated';
   assert.deepEqual(avoided(reasonFields(reasonOf('port_taken', { port: 20_003, problem }))), [20_003]);
-  assert.deepEqual(avoided({ reason: `port_taken: ${problem}` }), [], 'an older agent has the text alone');
+  assert.deepEqual(avoided({ reason: `port_taken: ${problem}` }), [], 'a text without a code');
   assert.deepEqual(avoided({ reason: 'port_lost: :80', reason_code: 'port_lost', reason_details: { port: 80 } }), [], 'a newer agent');
 });

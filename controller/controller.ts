@@ -18,7 +18,6 @@ import { planAddresses } from '#plan/cluster/names/plan.ts';
 import { neededImages } from '#plan/cluster/services/needed-images.ts';
 import { PlanCache } from '#plan/cluster/plan-cache.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { hasOlderAgents } from '#plan/cluster/reports/older-agents.ts';
 import { brokenFileEvents } from '#plan/shared/event.ts';
 import { wasJustMoved } from '#plan/store/migration.ts';
 import { fullReference } from '#plan/shared/image.ts';
@@ -60,8 +59,8 @@ export interface ControllerConfig {
   identityFile?: string;
   /** For metrics. */
   observer?: ControllerObserver;
-  /** Called with all nodes in each pass of the leader, including nodes with broken records, and whether any has an older agent. */
-  onNodes?: (nodeIds: readonly string[], hasOlderAgents: boolean) => void;
+  /** Called with all nodes in each pass of the leader, including nodes with broken records. */
+  onNodes?: (nodeIds: readonly string[]) => void;
   /** Called with the reason when the controller stops trusting the store, and with undefined when it trusts it again. */
   onTrust?: (refusal: StoreRefusal | undefined) => void;
 }
@@ -317,7 +316,7 @@ class ClusterController implements Controller {
     if (plan.massLoss) this.#view.noteMassLoss();
     const { tables } = this.#view;
     const broken = [...tables.invalid.values()].flatMap(({ kind, ids }) => (kind === 'node' ? Object.values(ids) : []));
-    this.#config.onNodes?.([...tables.nodes.keys(), ...broken], hasOlderAgents(tables));
+    this.#config.onNodes?.([...tables.nodes.keys(), ...broken]);
     // Events describe the records before the action: afterwards they may have changed again.
     const eventsByAction = new Map(plan.actions.map((action) => [action, eventsOfAction(action, tables)]));
     const findings = findingsOf(tables, plan);

@@ -70,7 +70,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
       name: `${hostname()}:${process.pid}`,
       leaseS: settings.election.lease_s,
       observer: metrics.observer,
-      onNodes: (nodeIds, hasOlderAgents) => users.sync(nodeIds, hasOlderAgents),
+      onNodes: (nodeIds) => users.sync(nodeIds),
       onTrust: (refusal) => api?.noteTrust(refusal),
       ...(identityFile !== undefined && { identityFile }),
     },

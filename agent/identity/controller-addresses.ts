@@ -66,8 +66,7 @@ export class KnownControllers {
   /** Follows the controllers' records in the store. */
   follow(store: Store, clusterId: string, ports: MirrorPorts): void {
     const prefix = prefixOf(clusterId, 'controller');
-    // A separate mirror: older controllers may not have given this node access to these records, and the desired state must not depend on
-    // it.
+    // A separate mirror: the desired state must not depend on these records.
     const mirror = openMirror(store, [prefix], ports);
     this.#mirror = mirror;
     mirror.onChange(({ changes }) => {

@@ -1,6 +1,5 @@
 // Follows the virtual addresses of all services in the store.
-// Guarantees: uses its own mirror, because a store with access rights of an older version does not let agents read them. If the store is
-// unreachable, the last known addresses stay.
+// Guarantees: if the store is unreachable, the last known addresses stay.
 // The caller must: call close().
 import { calledName } from '#model/address.ts';
 import { parseEntry } from '#model/entry.ts';

@@ -233,10 +233,10 @@ interface AdminService {
   service: unknown;
   config_digest: unknown;
   fingerprint_sha256: unknown;
-  instances?: unknown;
-  trusts?: unknown;
+  instances: unknown;
+  trusts: unknown;
   problems: (string | { message?: string })[];
-  taken?: unknown;
+  taken: unknown;
 }
 
 // These throw for a value of another type: a sidecar that was taken over must not stop the agent.
@@ -260,10 +260,10 @@ function number(value: unknown): number {
 const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trusts, taken, problems }: AdminService) => ({
   service: text(service),
   configDigest: text(config_digest),
-  instances: instances === undefined ? undefined : texts(instances),
-  fingerprintSha256: text(fingerprint_sha256 ?? ''),
-  trusts: texts(trusts ?? []),
-  taken: texts(taken ?? []),
+  instances: texts(instances),
+  fingerprintSha256: text(fingerprint_sha256),
+  trusts: texts(trusts),
+  taken: texts(taken),
   problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
 });
 
@@ -318,7 +318,7 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
         const message = cause instanceof Error ? cause.message : String(cause);
         throw new PhotonError('process_failed', `could not replace the sidecar, which continues: ${message}`, {
           where: socketPath,
-          next: 'Read its log. If its version does not support replacement, stop it: calls fail until the agent has started the new one',
+          next: 'Read its log. If it keeps failing, stop it: calls fail until the agent has started the new one',
           cause,
         });
       }

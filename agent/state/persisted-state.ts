@@ -22,8 +22,8 @@ interface Owner {
 
 interface KnownAgent {
   uid: string;
-  /** The node that the directory belongs to; undefined if an earlier version wrote the file. */
-  owner: Owner | undefined;
+  /** The node that the directory belongs to. */
+  owner: Owner;
 }
 
 /** The agent of this directory; undefined if it has none yet, or if its file is unreadable. */
@@ -38,12 +38,9 @@ function parseAgent(text: string): KnownAgent | undefined {
   } catch {
     return undefined;
   }
-  if (typeof value?.agent_uid !== 'string' || value.agent_uid === '') return undefined;
-  const { agent_uid: uid, cluster_id: clusterId, node_id: nodeId } = value;
-  return {
-    uid,
-    owner: nodeId === undefined && clusterId === undefined ? undefined : { clusterId: String(clusterId), nodeId: String(nodeId) },
-  };
+  const { agent_uid: uid, cluster_id: clusterId, node_id: nodeId } = value ?? {};
+  if (typeof uid !== 'string' || uid === '' || typeof clusterId !== 'string' || typeof nodeId !== 'string') return undefined;
+  return { uid, owner: { clusterId, nodeId } };
 }
 
 /**
@@ -54,8 +51,8 @@ export async function agentUid(files: StateFiles, paths: AgentPaths, random: Ran
   // There is a copy, because the store refuses an agent with a new id until the previous lease has expired.
   const copy = `${paths.uid}.copy`;
   const known = await files.readAs(paths.uid, parseAgent, () => files.readAs(copy, parseAgent));
-  if (known?.owner) refuseForeign(known.owner, self, paths);
-  if (!known) await files.remove(paths.lease);
+  if (known) refuseForeign(known.owner, self, paths);
+  else await files.remove(paths.lease);
   const uid = known?.uid ?? random.hex(16);
   const text = `${JSON.stringify({ agent_uid: uid, cluster_id: self.clusterId, node_id: self.nodeId })}\n`;
   for (const path of [copy, paths.uid]) if ((await files.read(path)) !== text) await files.write(path, text, 0o600);

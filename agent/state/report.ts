@@ -13,7 +13,6 @@ import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
 import {
   conditionsOf,
-  previousReport,
   instanceAfter,
   type InstanceFacts,
   instanceReport,
@@ -302,7 +301,7 @@ export class Reporter {
     const expect = last.kv?.modRevision ?? 0;
     // The previous write succeeded, but its answer was lost.
     if (this.#sent && last.kv?.value === this.#sent.write.value && expect > this.#sent.write.expect) this.#sent.done(expect);
-    const before = last.record ?? previousReport(view.node);
+    const before: Partial<NodeReport> = last.record ?? {};
     const nowMs = clock.monotonic();
     const due = nowMs >= this.#heartbeatAtMs;
     const conditions = this.#steadyConditions(view, before.conditions ?? [], nowMs);

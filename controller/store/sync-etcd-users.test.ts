@@ -25,7 +25,7 @@ test('etcd users follow the nodes at once, are retried after a failure, and stay
   const users = new EtcdUserSync({ access, clock, log });
   const pass = async (nodes: string[], afterMs: number) => {
     await clock.advance(afterMs);
-    users.sync(nodes, false);
+    users.sync(nodes);
     await new Promise(setImmediate);
   };
   await pass(['a'], 0);

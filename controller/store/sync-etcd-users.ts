@@ -29,12 +29,12 @@ export class EtcdUserSync {
     this.#options = options;
   }
 
-  /** Call in each pass of the leader. While there are older agents, no permission is taken from nodes. */
-  sync(nodeIds: readonly string[], hasOlderAgents: boolean): void {
+  /** Call in each pass of the leader. */
+  sync(nodeIds: readonly string[]): void {
     const nowMs = this.#options.clock.monotonic();
-    const nodes = `${[...nodeIds].sort().join()} ${hasOlderAgents}`;
+    const nodes = [...nodeIds].sort().join();
     if (this.#running || nowMs < this.#notBeforeMs || (this.#done?.nodes === nodes && nowMs < this.#done.untilMs)) return;
-    this.#running = this.#update(nodeIds, hasOlderAgents)
+    this.#running = this.#update(nodeIds)
       .then((isOn) => {
         if (isOn) this.#done = { nodes, untilMs: nowMs + recheckMs };
         else this.#notBeforeMs = nowMs + againMs;
@@ -57,10 +57,10 @@ export class EtcdUserSync {
   }
 
   /** Updates the users. Returns whether authentication is on. */
-  async #update(nodeIds: readonly string[], hasOlderAgents: boolean): Promise<boolean> {
+  async #update(nodeIds: readonly string[]): Promise<boolean> {
     const { access, log } = this.#options;
     if (!(await access.isOn())) return false;
-    const steps = await access.plan(clientsOf(nodeIds), { keepsMore: hasOlderAgents });
+    const steps = await access.plan(clientsOf(nodeIds));
     if (steps.length === 0) return true;
     await access.apply(steps);
     const users = steps.flatMap((step) => (step.step === 'add_user' || step.step === 'delete_user' ? [`${step.step} ${step.user}`] : []));

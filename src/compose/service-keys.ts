@@ -65,7 +65,8 @@ const signals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2']
 const stopSignal: Rule = (part, { report }) => {
   const name = textOf(part).toUpperCase();
   const signal = signals.find((one) => one === name || one === `SIG${name}`);
-  if (!signal) report('ignored', part, 'stop_signal', `the app gets SIGTERM; others are ${signals.slice(1).join(', ')}`);
+  if (!signal)
+    report('ignored', part, 'stop_signal', `the app gets the signal of its image, or SIGTERM; supported are ${signals.join(', ')}`);
   return signal ? { run: { stop_signal: signal } } : {};
 };
 

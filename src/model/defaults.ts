@@ -124,6 +124,9 @@ type Sandbox = Required<Omit<GivenSandbox, 'strict'>> & Pick<GivenSandbox, 'stri
 type GivenVolume = NonNullable<t.Run['volumes']>[number];
 type Volume = Required<Omit<GivenVolume, 'local'>> & Pick<GivenVolume, 'local'>;
 
+/** Stops an app if neither its service nor its image names a signal. */
+export const defaultStopSignal = 'SIGTERM';
+
 /** A run spec with its defaults filled in. Fields without a default stay optional. */
 export interface ResolvedRun extends t.Run {
   driver: 'docker' | 'process';
@@ -131,7 +134,6 @@ export interface ResolvedRun extends t.Run {
   env: Record<string, string>;
   secret_files: NonNullable<t.Run['secret_files']>;
   volumes: Volume[];
-  stop_signal: NonNullable<t.Run['stop_signal']>;
   stop_timeout_s: number;
   sandbox: Sandbox;
 }
@@ -191,7 +193,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(local === false && { local }),
     })),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
-    stop_signal: run.stop_signal ?? 'SIGTERM',
+    ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
     stop_timeout_s: run.stop_timeout_s ?? 10,
     sandbox: {
       cap_add: sandbox.cap_add ?? [],

@@ -25,7 +25,7 @@ export function sha256Hex(content: string | Uint8Array): string {
 /**
  * Revision of a managed service: 16 hex digits over run, ports, protocol, extra ports, resources, restart and a health check by command; undefined if
  * unmanaged. Explicit defaults, unknown fields, contents of env_file and secret_files, and order (except in `command` and `args`) do not
- * change it.
+ * change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
  */
 export function revisionOf(
   service: Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'resources' | 'restart' | 'health'>,
@@ -34,7 +34,6 @@ export function revisionOf(
   const run = resolveRun(service.run);
   const { http, grpc, tcp } = service.ports;
   const { cpu_millicores, memory_bytes } = service.resources ?? {};
-  const extraPorts = extraPortsOf(service);
   const spec = {
     run: {
       ...run,
@@ -45,16 +44,14 @@ export function revisionOf(
     ports: { http, grpc, tcp },
     protocol: service.protocol,
     resources: { cpu_millicores, memory_bytes },
-    // Omitted if empty, so that services without extra ports keep their revision.
-    extra_ports: extraPorts.length > 0 ? extraPorts : undefined,
-    // Omitted if 0, so that services that were never restarted keep their revision.
-    restart: service.restart || undefined,
+    extra_ports: extraPortsOf(service),
+    restart: service.restart ?? 0,
     check: commandCheck(service),
   };
   return sha256Hex(canonicalJson(spec)).slice(0, 16);
 }
 
-/** What a container contains of its health check; undefined without a command, so that other services keep their revision. */
+/** What a container contains of its health check; undefined without a command. */
 function commandCheck(service: Pick<Service, 'health' | 'protocol'>): object | undefined {
   const { command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf(service);
   return command && { command, interval_s, timeout_s, unhealthy_after, start_period_s };

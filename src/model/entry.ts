@@ -1,6 +1,5 @@
 // Reads records from the store: the value with its key and revisions, or what is wrong with it.
 // Guarantees: parseEntry never throws for any value; the ids in an entry's record agree with its key.
-import type { ServiceInstance } from './generated.ts';
 import { idFields, parseKey } from './keys.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from './kinds.ts';
 import { childPath, type Problem, show, type UnknownField } from './validation/problem.ts';
@@ -58,16 +57,8 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
     const text = kv.value.length > 200 ? `${kv.value.slice(0, 199)}…` : kv.value;
     return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems, text } };
   }
-  const record = kind === 'instance' ? withoutStaleReason(result.record as ServiceInstance) : result.record;
-  const entry = { key, modRevision, createRevision, lease, record, unknown: result.unknown };
+  const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
   return { ok: true, kind, ids, entry } as ParsedEntry;
-}
-
-/** An older agent changes the text of the reason only, and leaves the code and the details of the previous reason. */
-function withoutStaleReason(record: ServiceInstance): ServiceInstance {
-  if (record.reason_code === undefined || record.reason?.startsWith(`${record.reason_code}: `)) return record;
-  const { reason_code: _code, reason_details: _details, ...rest } = record;
-  return rest;
 }
 
 function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> {

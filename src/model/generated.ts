@@ -142,10 +142,6 @@ export interface Assignment {
    */
   desired: 'running' | 'draining' | 'stopped';
   /**
-   * A Volume record exists for its data. If that is deleted, the service no longer needs this node.
-   */
-  volume_recorded?: boolean;
-  /**
    * When the controller restored its instance's record after a manual deletion; another instance replaces it as `update` allows.
    */
   restored_at?: string;
@@ -319,7 +315,7 @@ export interface Run {
    */
   host_port?: number;
   /**
-   * Signal that asks the app to stop. With `SIGTERM`, a container gets the signal that its image declares, if any.
+   * Signal that asks the app to stop. Default: the signal that a container's image declares, or else `SIGTERM`.
    */
   stop_signal?: 'SIGTERM' | 'SIGINT' | 'SIGQUIT' | 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2';
   /**
@@ -742,7 +738,7 @@ export interface CertificateAuthorities {
     /**
      * A root is trusted; an issuing CA below it signs.
      */
-    role?: 'root' | 'issuing';
+    role: 'root' | 'issuing';
     /**
      * Id of the root, for an issuing CA.
      */
@@ -802,7 +798,7 @@ export interface CertificateBinding {
     /**
      * Id of the issuing CA: its root stays trusted while one of these certificates exists.
      */
-    ca_id?: string;
+    ca_id: string;
   }[];
 }
 /**
@@ -1147,7 +1143,7 @@ export interface IssuedCertificate {
     /**
      * Id of the issuing CA: its root stays trusted while one of these certificates exists.
      */
-    ca_id?: string;
+    ca_id: string;
   }[];
 }
 /**

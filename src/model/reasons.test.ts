@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from './entry.ts';
 import { PhotonError } from './errors.ts';
-import { keyOf } from './keys.ts';
 import { explain, readReason, reasonFields, reasonFieldsOf, reasonOf, reasonOfFailure, sentenceOf } from './reasons.ts';
 
 test('a record carries the code and the details of a reason, and its sentence for people', () => {
@@ -27,13 +25,13 @@ test('the facts of a failure are details of its reason', () => {
   assert.equal(reasonOfFailure({ code: 'invented_later', message: 'odd' }).code, 'internal');
 });
 
-test('a reason of an older or a newer program is unknown, and its record is kept as it was written', () => {
+test('a reason of an operator or a newer program is unknown, and its record is kept as it was written', () => {
   assert.equal(readReason(undefined), undefined);
   assert.equal(readReason('invented_later', { port: 1 }), undefined);
   assert.equal(readReason('port_taken', { port: 'eighty' }), undefined);
   assert.equal(readReason('toString'), undefined);
-  const older = { reason: 'port_taken: 10.0.0.1:80 is held', state: 'unhealthy' };
-  assert.deepEqual(reasonFieldsOf(older), { reason: older.reason });
+  const manual = { reason: 'port_taken: 10.0.0.1:80 is held', state: 'unhealthy' };
+  assert.deepEqual(reasonFieldsOf(manual), { reason: manual.reason });
 });
 
 test('details that are too long for a record are cut', () => {
@@ -41,19 +39,6 @@ test('details that are too long for a record are cut', () => {
   assert.equal(details.problem.length, 1000);
   const failure = reasonOfFailure({ code: 'image_missing', message: 'x'.repeat(5000) });
   assert.ok(JSON.stringify(failure.details).length < 1100);
-});
-
-test('a code that an older agent left beside another reason does not count', () => {
-  const instance = { instance_id: 'web-1', service: 'web', node_id: 'node-1', ip: '10.0.0.1', port: 80, state: 'unhealthy' };
-  const read = (fields: object): unknown => {
-    const key = keyOf('demo', 'instance', 'web', 'web-1');
-    const value = JSON.stringify({ ...instance, ...fields });
-    const parsed = parseEntry('demo', { key, value, modRevision: 1, createRevision: 1, lease: '0' });
-    return parsed?.ok && parsed.kind === 'instance' ? reasonFieldsOf(parsed.entry.record) : parsed;
-  };
-  const fields = reasonFields(reasonOf('port_taken', { port: 80 }));
-  assert.deepEqual(read(fields), fields);
-  assert.deepEqual(read({ ...fields, reason: 'probe_failed: refused' }), { reason: 'probe_failed: refused' });
 });
 
 test('a sentence that is too long for a record is cut', () => {

@@ -100,7 +100,7 @@ export function explainReason(reason: Reason): Explained {
   return { reason: reason.code, ...(hasDetails(reason) && { details: reason.details as ReasonDetails }), message: cut(sentenceOf(reason)) };
 }
 
-/** The fields by which an instance, and a task of a job, carry their reason. Those of an older program have the text alone. */
+/** The fields by which an instance, and a task of a job, carry their reason. A record that an operator wrote may have the text alone. */
 export type ReasonFields = Pick<ServiceInstance, 'reason' | 'reason_code' | 'reason_details'>;
 
 export function reasonFields(reason: Reason): ReasonFields {

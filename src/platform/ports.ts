@@ -119,8 +119,8 @@ export interface Engine {
   images?: ImageStore;
   create(spec: UnitSpec): Promise<string>;
   start(id: string): Promise<void>;
-  /** Sends the stop signal, waits up to timeoutS, then kills. */
-  stop(id: string, signal: string, timeoutS: number): Promise<void>;
+  /** Sends the signal, waits up to timeoutS, then kills. Without a signal: that of the image, or else SIGTERM. */
+  stop(id: string, signal: string | undefined, timeoutS: number): Promise<void>;
   remove(id: string): Promise<void>;
   /** The last output of the unit, stdout and stderr in the order of writing. */
   output(id: string): Promise<Output>;
@@ -309,7 +309,7 @@ export interface SidecarAdmin {
     | {
         service: string;
         configDigest: string;
-        instances: string[] | undefined;
+        instances: string[];
         fingerprintSha256: string;
         trusts: string[];
         problems: string[];

@@ -79,7 +79,7 @@ test('a client of a plaintext store that now requires certificates finds the new
     const lease = await store.leaseGrant(600);
     const put = (value: string) => store.transact([], [{ type: 'put', key, value, lease }]);
     await put('before');
-    await access.apply(await access.plan([{ kind: 'controller' }, { kind: 'node', name: 'a' }], { keepsMore: false }));
+    await access.apply(await access.plan([{ kind: 'controller' }, { kind: 'node', name: 'a' }]));
     await access.turnOn();
     // It needs no permission, so its success does not show that the store accepts other calls.
     keepAlive = setInterval(() => void store.leaseKeepAlive(lease).catch(() => undefined), 500);

@@ -19,8 +19,6 @@ export const labelNames = {
 export const debugLabel = 'photoncloud.debug';
 
 export const resolvConfTarget = '/etc/resolv.conf';
-/** It means the signal that the image declares, or else this one. */
-export const defaultStopSignal = 'SIGTERM';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
 const leastMillicores = 10;
@@ -132,7 +130,7 @@ export function containerBody(
     Labels: { ...container.labels, ...labels },
     Env: Object.entries({ ...spec.env, ...secretEnv }).map(([key, value]) => `${key}=${value}`),
     // Without a signal, the engine uses that of the image.
-    ...(spec.stopSignal === defaultStopSignal ? {} : { StopSignal: spec.stopSignal }),
+    ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
     ...(healthcheck && { Healthcheck: healthcheck }),
     ...(spec.command ? { Entrypoint: spec.command } : {}),
     // An empty list would remove the image's own arguments.

@@ -17,7 +17,8 @@ import { DockerNetworks, hostSubnets } from './networks.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
 import { outputBytes, outputOf, withoutHeads } from '#agent/drivers/process/output.ts';
 import { ConfigFiles } from './config-files.ts';
-import { containerBody, defaultStopSignal, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
+import { defaultStopSignal } from '#model/defaults.ts';
+import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
 import { checkPrivateFile, readEnvFile } from '#agent/drivers/process/env-file.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { StartQueue } from './start-queue.ts';
@@ -317,15 +318,15 @@ class DockerEngine implements Engine {
     }
   }
 
-  async stop(id: string, signal: string, timeoutS: number): Promise<void> {
+  async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
     try {
       if (timeoutS > 0) {
-        const declared = signal === defaultStopSignal ? await this.#declaredSignal(id) : signal;
+        const declared = signal === undefined ? await this.#declaredSignal(id) : undefined;
         // The engine refuses an invalid signal of an image.
-        const sent = this.#kill(id, declared).catch((error: unknown) =>
-          declared === signal ? Promise.reject(error) : this.#kill(id, signal),
+        const sent = this.#kill(id, signal ?? declared ?? defaultStopSignal).catch((error: unknown) =>
+          declared === undefined ? Promise.reject(error) : this.#kill(id, defaultStopSignal),
         );
         if (!(await sent)) return;
         if (await this.#waitForExit(id, timeoutS * 1000)) return;
@@ -340,9 +341,9 @@ class DockerEngine implements Engine {
   }
 
   /** The signal that the container has from its image. */
-  async #declaredSignal(id: string): Promise<string> {
+  async #declaredSignal(id: string): Promise<string | undefined> {
     const { StopSignal: signal } = ((await this.#inspect(id))?.Config ?? {}) as { StopSignal?: string };
-    return signal || defaultStopSignal;
+    return signal || undefined;
   }
 
   /** Returns false if there is no running container. */

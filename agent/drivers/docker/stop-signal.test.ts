@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createDockerEngine } from './engine.ts';
 
-test('without an own signal, a service stops with that of its image', async () => {
+test("a container stops with its service's signal, and without one with that of its image", async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-signal-'));
   const sent: (string | null)[] = [];
   const Labels = { 'photoncloud.cluster': 'c', 'photoncloud.node': 'n' };
@@ -26,12 +26,13 @@ test('without an own signal, a service stops with that of its image', async () =
   try {
     const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
     const engine = createDockerEngine({ socketPath, clusterId: 'c', nodeId: 'n', filesDirectory: join(dir, 'files'), ...network });
+    await engine.stop('postgres', undefined, 5);
     await engine.stop('postgres', 'SIGTERM', 5);
     await engine.stop('postgres', 'SIGQUIT', 5);
-    await engine.stop('redis', 'SIGTERM', 5);
+    await engine.stop('redis', undefined, 5);
     // Not all builders check the signal of an image.
-    await engine.stop('broken', 'SIGTERM', 5);
-    assert.deepEqual(sent, ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGTERM']);
+    await engine.stop('broken', undefined, 5);
+    assert.deepEqual(sent, ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGTERM', 'SIGTERM']);
   } finally {
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));

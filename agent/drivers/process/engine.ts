@@ -2,6 +2,7 @@
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Processes are not isolated:
 // fields that only containers support are refused, not ignored.
+import { defaultStopSignal } from '#model/defaults.ts';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
@@ -112,9 +113,9 @@ class ProcessEngine implements Engine {
     }
   }
 
-  async stop(id: string, signal: string, timeoutS: number): Promise<void> {
+  async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
     const found = await this.#find(id);
-    if (found?.process) await this.#starter.stop(found.process.name, signal, timeoutS);
+    if (found?.process) await this.#starter.stop(found.process.name, signal ?? defaultStopSignal, timeoutS);
   }
 
   async remove(id: string): Promise<void> {

@@ -217,7 +217,7 @@ export class LogFiles {
     const text = await this.#readTimes(name);
     const [previousSize, from] = (text.split('\n', 1)[0] ?? '').split(' ').map(Number);
     const isKnown = text !== '' && Number.isSafeInteger(previousSize) && Number.isSafeInteger(from);
-    // An earlier version of the agent kept no times.
+    // The file of times may be lost or damaged.
     const first = isKnown ? 0 : (statSync(this.#path(name, 'log.1'), { throwIfNoEntry: false })?.size ?? 0);
     const extent = {
       previousSize: isKnown ? (previousSize ?? 0) : 0,

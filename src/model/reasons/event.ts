@@ -14,7 +14,7 @@ export const eventReasons = {
   restarted: row({}, () => 'restarted'),
   ready: row({}, () => 'ready'),
   unhealthy: row({ problem: 'text?' }, ({ problem }) => problem ?? 'no longer ready'),
-  stopped: row({ signal: 'text' }, ({ signal }) => `stopped with ${signal}`),
+  stopped: row({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: row({}, () => 'nothing of it is left on its node'),
   placed: row(
     { node: 'text', slot: 'number?', revision: 'text?' },

@@ -38,7 +38,7 @@ export async function listKind(context: OpContext, kind: Kind, ids: readonly str
   return kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []).filter((found) => kindOfFound(found) === kind);
 }
 
-/** Prefixes of the records of a kind that both controllers and agents write, or earlier agents wrote elsewhere. */
+/** Prefixes of the records of a kind that both controllers and agents write. */
 export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: readonly string[] = []): string[] {
   return [prefixOf(clusterId, kind, ...ids), reportsPrefix(clusterId)];
 }

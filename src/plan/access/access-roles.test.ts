@@ -50,27 +50,25 @@ describe('access rights in the store', () => {
       }
   });
 
-  test('a node keeps the rights of an earlier version until no agent needs them, and never gets them back', () => {
+  test('a node loses rights that it does not need', () => {
     const clusterKey = (path: string): string => `photoncloud/clusters/prod/${path}`;
     const client: StoreClient = { kind: 'node', name: 'a' };
     const [shared, own] = storeRoles('prod', client);
     assert.ok(shared && own);
     const rightsOf = (role: StoreRole): [string, StoreRight][] =>
       role.rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read']);
-    const earlier = new Map<string, ReadonlyMap<string, StoreRight>>([
+    const excess = new Map<string, ReadonlyMap<string, StoreRight>>([
       [shared.name, new Map([...rightsOf(shared), [clusterKey('instances/'), 'readwrite'], [clusterKey('events/'), 'readwrite']])],
       [own.name, new Map([...rightsOf(own), [clusterKey('nodes/a'), 'readwrite']])],
     ]);
     const users = new Map([[storeUser('prod', client), [shared.name, own.name]]]);
-    const steps = (keepsMore: boolean, roles: StoreUsers['roles'] = earlier) =>
-      stepsToGrant('prod', [client], { users, roles }, { keepsMore });
-    assert.deepEqual(steps(true), []);
-    assert.deepEqual(steps(false), [
+    const steps = (roles: StoreUsers['roles']) => stepsToGrant('prod', [client], { users, roles });
+    assert.deepEqual(steps(excess), [
       { step: 'grant_right', role: shared.name, prefix: clusterKey('instances/'), write: false },
       { step: 'revoke_right', role: shared.name, prefix: clusterKey('events/') },
       { step: 'grant_right', role: own.name, prefix: clusterKey('nodes/a'), write: false },
     ]);
-    assert.deepEqual(steps(true, new Map([shared, own].map((role) => [role.name, new Map(rightsOf(role))]))), []);
+    assert.deepEqual(steps(new Map([shared, own].map((role) => [role.name, new Map(rightsOf(role))]))), []);
   });
 
   test('a written record needs the role with the fewest rights that suffice', () => {

@@ -35,21 +35,14 @@ export function stepsToRestore({ users, roles }: SavedUsers, found: StoreUsers):
   ];
 }
 
-/** Adds what these clients lack, and revokes excess rights of their roles. `keepsMore`: revokes none, as older agents may need them. */
-export function stepsToGrant(
-  clusterId: string,
-  clients: readonly StoreClient[],
-  found: StoreUsers,
-  { keepsMore }: { keepsMore: boolean },
-): StoreUserStep[] {
+/** Adds what these clients lack, and revokes excess rights of their roles. */
+export function stepsToGrant(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
   const steps: StoreUserStep[] = [];
   const roles = new Map(clients.flatMap((client) => rolesFor(clusterId, client)).map((role) => [role.name, role.rights]));
   for (const [role, rights] of roles) {
     const desired = new Map(rights.map(({ prefix, write }) => [prefix, write ? 'readwrite' : 'read'] as const));
-    const changes = roleSteps(role, desired, found);
-    const isMore = (step: StoreUserStep): boolean => step.step !== 'grant_right' || found.roles.get(role)?.get(step.prefix) !== 'readwrite';
-    steps.push(...(keepsMore ? changes.filter(isMore) : changes));
-    if (role === rootRole || keepsMore) continue;
+    steps.push(...roleSteps(role, desired, found));
+    if (role === rootRole) continue;
     for (const prefix of found.roles.get(role)?.keys() ?? []) if (!desired.has(prefix)) steps.push({ step: 'revoke_right', role, prefix });
   }
   for (const client of clients) {

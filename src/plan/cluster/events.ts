@@ -31,7 +31,6 @@ const rows: Record<ClusterActionKind, Row> = {
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
   revision_record: withoutDigest,
-  volume_record: { none: 'bookkeeping: the instance with the data has an event of its placement' },
   instance_create: (done) => [
     ...instanceNotes(done, ({ node_id: node, slot, revision }) => explain('placed', { node, slot, revision })),
     ...deleted(done),

@@ -259,7 +259,7 @@ test('if instance and assignment are both broken, a running controller keeps the
   assert.equal(portsOf(cluster, 'other').filter((port) => held.includes(port)).length, 0);
 });
 
-test('an instance of an earlier version gets its local ports recorded', () => {
+test('an instance that an operator wrote without its local ports gets them recorded', () => {
   const cluster = nodes('a');
   cluster.put('service', serviceOf('web'));
   cluster.settle();

@@ -192,9 +192,7 @@ test("each reported change of an instance's state is an event", () => {
     change(record('ready'), record('unhealthy', reasonFields(reasonOf('probe_failed', { problem: 'GET / answered 500' })))),
     ['unhealthy: GET / answered 500 [probe_failed]'],
   );
-  const older = { reason: 'probe_failed: as an older agent says it' };
-  assert.deepEqual(change(record('ready'), record('unhealthy', older)), [`unhealthy: ${older.reason}`]);
-  assert.deepEqual(change(record('unhealthy', older), record('ready')), ['ready: ready']);
+  assert.deepEqual(change(record('unhealthy', reasonFields(reasonOf('exited'))), record('ready')), ['ready: ready']);
   assert.deepEqual(change(record('ready'), record('unhealthy', reasonFields(reasonOf('exited')))), [], 'the crash has its own event');
   assert.deepEqual(change(record('draining'), record('gone')), ['gone: nothing of it is left on its node']);
   assert.deepEqual(change(record('ready'), record('draining')), [], 'the controller reports its own request');

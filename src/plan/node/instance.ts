@@ -347,7 +347,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(network?.bridge !== undefined && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
     ...(resources?.cpu_millicores !== undefined && { cpuMillicores: resources.cpu_millicores }),
     ...(resources?.memory_bytes !== undefined && { memoryBytes: resources.memory_bytes }),
-    stopSignal: run.stop_signal,
+    ...(run.stop_signal && { stopSignal: run.stop_signal }),
     ...(check && { check }),
     ...(assignment.job && { once: true }),
     sandbox: {

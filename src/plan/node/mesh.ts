@@ -45,7 +45,7 @@ function instanceTable({ work, draining }: MeshWork, network: UnitNetwork | unde
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
   const app = appEndpoint(work, network);
   if (!app || !mesh.bind || !listens(work.assignment)) return [];
-  // Callers close idle HTTP and gRPC connections themselves, and a sidecar of an older version rejects unknown fields.
+  // Callers close idle HTTP and gRPC connections themselves.
   const hasTcp = [protocol, ...extra.map((one) => one.protocol)].includes('tcp');
   const until = hasTcp ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
@@ -105,7 +105,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
 /** Whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
 export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: LocalInstance['assignment']): boolean {
   const served = mesh.served.get(assignment.service);
-  return served !== undefined && (!listens(assignment) || (served.instances?.includes(assignment.instance_id) ?? true));
+  return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
 }
 
 /**

@@ -7,7 +7,7 @@ import type { InstanceReport, ServiceInstance } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import { firstProbeState } from './health/health.ts';
 import { planAgainInMs, planNode } from './node.ts';
-import { conditionsOf, previousReport, instanceAfter, instanceReport, nodeReport, verdictOf } from './report.ts';
+import { conditionsOf, instanceAfter, instanceReport, nodeReport, verdictOf } from './report.ts';
 import { assignment, network, nodeState, shortestDay, unit } from './testing/fixtures.ts';
 import { isSlow } from '#plan/shared/observed-instance.ts';
 import type { NodeSnapshot, ProbeState, ServedView } from './snapshot.ts';
@@ -327,7 +327,7 @@ test('an instance is reported if something changed, and at once if the controlle
   assert.deepEqual(same, before);
   const report = (after: ServiceInstance, last?: InstanceReport, isAsked = false): InstanceReport | undefined =>
     instanceReport({ before, after, last, isAsked }, shortestDay);
-  assert.equal(report(same), undefined, 'an earlier version of the agent wrote the record');
+  assert.equal(report(same), undefined, 'the record has this state already');
   const asked = report(same, undefined, true);
   assert.deepEqual(asked, { state: 'ready', container_id: 'u-a', reported_at });
   assert.equal(report(same, asked, true), undefined, 'it was reported');
@@ -417,15 +417,11 @@ test('a node is reported if something changed, or if its heartbeat is due', () =
   assert.equal(nodeReport(later, first, { ...facts, address: { ...address, mayMove: false } }, false), undefined);
 });
 
-test('a node keeps a condition and its time, also from a record that an earlier version of the agent wrote', () => {
+test('a node keeps a condition and its time', () => {
   const facts = { machineId: 'm', hostname: 'h', cpuMillicores: 1000, memoryBytes: 1 };
   const full = { type: 'disk_full', reason: 'disk_full', message: 'm' };
-  const conditions = [
-    { ...full, since: '2026-01-01T00:00:00.000Z' },
-    { type: 'draining', reason: 'done', message: 'm', since: '2026-01-01T00:00:00.000Z' },
-  ];
-  const previous = previousReport({ node_id: 'n', ip: '10.0.0.1', conditions, ingress_revision: 4 });
-  assert.deepEqual(previous, { conditions: conditions.slice(0, 1), ingress_revision: 4 });
-  assert.deepEqual(nodeReport(nodeState(), previous, { ...facts, conditions: [full] }, true)?.conditions, conditions.slice(0, 1));
+  const conditions = [{ ...full, since: '2026-01-01T00:00:00.000Z' }];
+  const previous = { conditions };
+  assert.deepEqual(nodeReport(nodeState(), previous, { ...facts, conditions: [full] }, true)?.conditions, conditions);
   assert.equal(nodeReport(nodeState(), previous, { ...facts, conditions: [] }, true)?.conditions, undefined);
 });

@@ -2,7 +2,7 @@
 // Guarantees: states only move forward, except between ready and unhealthy. Unknown facts change nothing. Of unchanged reports, only the
 // node's is written, for its heartbeat.
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
-import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
 import {
   explainedFields,
   explainReason,
@@ -212,7 +212,6 @@ export const agentConditions = [
   'address_gone',
 ] as const;
 type AgentCondition = (typeof agentConditions)[number];
-const own = new Set<string>(agentConditions);
 
 /** The node's current problems. */
 export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
@@ -274,16 +273,6 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     add('mesh_off', reasonOf('mesh_off'));
   }
   return found;
-}
-
-/** What an earlier version of the agent wrote into the node's record: the first report continues it. */
-export function previousReport({ conditions = [], ingress_revision, trusted_cas }: Node): Partial<NodeReport> {
-  const mine = conditions.filter(({ type }) => own.has(type));
-  return {
-    ...(mine.length > 0 && { conditions: mine }),
-    ...(ingress_revision !== undefined && { ingress_revision }),
-    ...(trusted_cas && { trusted_cas }),
-  };
 }
 
 const mostConditions = 40;

@@ -150,8 +150,8 @@ export interface CertificateView {
 /** A service as the sidecar serves it now. */
 export interface ServedView {
   configDigest: string;
-  /** Instances that accept calls through the sidecar; undefined if its version does not report them. */
-  instances: string[] | undefined;
+  /** Instances that accept calls through the sidecar. */
+  instances: string[];
   fingerprintSha256: string;
   /** Fingerprints of the roots that it trusts; empty if it has no certificate in use. */
   trusts: string[];
@@ -321,7 +321,7 @@ export type NodeAction =
   | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean })
   /** Only starts the call. `hooks` of later snapshots has the result. */
   | (InstanceAct<'pre_stop'> & { unit: string; target: HookTarget })
-  | (InstanceAct<'stop_unit'> & { unit: string; signal: string; timeoutS: number })
+  | (InstanceAct<'stop_unit'> & { unit: string; signal: string | undefined; timeoutS: number })
   | (InstanceAct<'remove_unit'> & { unit: string })
   /** `image`: its id. `names`: everything that finds it. */
   | (Action<'remove_image'> & { image: string; names: string[]; sizeBytes: number })

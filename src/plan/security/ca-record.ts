@@ -3,9 +3,9 @@ import type { CertificateAuthorities } from '#model/generated.ts';
 
 export type AuthorityRecord = CertificateAuthorities['authorities'][number];
 
-/** Records of earlier versions have no roles; their only issuing CA is the signing CA. */
-export function isIssuing({ role, state }: AuthorityRecord): boolean {
-  return role === undefined ? state === 'signing' : role === 'issuing';
+/** Whether a CA issues certificates; otherwise it is a root. */
+export function isIssuing({ role }: AuthorityRecord): boolean {
+  return role === 'issuing';
 }
 
 /** The issuing CA that signs for the cluster. */
@@ -21,11 +21,6 @@ export function nextCa({ authorities }: CertificateAuthorities): AuthorityRecord
 /** The roots that all programs trust. */
 export function trustedRoots({ authorities }: CertificateAuthorities): AuthorityRecord[] {
   return authorities.filter((authority) => !isIssuing(authority) && authority.state !== 'retired');
-}
-
-/** Id of the root above an issuing CA. */
-export function rootIdOf({ authorities }: CertificateAuthorities, issuing: AuthorityRecord): string | undefined {
-  return issuing.root_id ?? authorities.find((authority) => authority.role === undefined && !isIssuing(authority))?.ca_id;
 }
 
 /** Whether a CA rotation is in progress. There is at most one at a time. */

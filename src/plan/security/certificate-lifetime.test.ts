@@ -71,7 +71,7 @@ describe('certificate timing', () => {
 
   test('the oldest of too many valid certificates is dropped, but never the one in use', () => {
     const expires_at = timestamp(now + dayMs);
-    const named = (at: number) => ({ fingerprint_sha256: `${at}`, expires_at });
+    const named = (at: number) => ({ fingerprint_sha256: `${at}`, expires_at, ca_id: 'a' });
     const before = { ...named(20), previous: Array.from({ length: 19 }, (_, at) => named(19 - at)) };
     const { previous, tooMany } = previousCertificates(before, now, '2');
     assert.deepEqual([previous.length, previous.at(-1), tooMany.length], [16, named(2), 4]);

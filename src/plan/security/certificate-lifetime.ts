@@ -68,8 +68,8 @@ function wholeSecond(ms: number): number {
 export interface NamedCertificate {
   fingerprint_sha256: string;
   expires_at: string;
-  /** The issuing CA; absent in some records of earlier versions. */
-  ca_id?: string;
+  /** The issuing CA. */
+  ca_id: string;
 }
 
 /** Valid certificates of one holder. A holder that loses the answers requests again and again; then its oldest ones are revoked. */
@@ -86,9 +86,7 @@ export function previousCertificates(
 ): { previous: NamedCertificate[]; tooMany: NamedCertificate[] } {
   if (!before) return { previous: [], tooMany: [] };
   const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
-  const valid = [{ fingerprint_sha256, expires_at, ...(ca_id !== undefined && { ca_id }) }, ...previous].filter(
-    (one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs,
-  );
+  const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter((one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs);
   const kept = (one: NamedCertificate, at: number): boolean => at < maxValid - 1 || one.fingerprint_sha256 === inUse;
   return { previous: valid.filter(kept), tooMany: valid.filter((one, at) => !kept(one, at)) };
 }

@@ -16,8 +16,8 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     last_rotated_at: past,
     fingerprint_sha256: fingerprint('1'),
     previous: [
-      { fingerprint_sha256: fingerprint('2'), expires_at: ahead },
-      { fingerprint_sha256: fingerprint('3'), expires_at: past },
+      { fingerprint_sha256: fingerprint('2'), expires_at: ahead, ca_id: 'a' },
+      { fingerprint_sha256: fingerprint('3'), expires_at: past, ca_id: 'a' },
     ],
   };
   const issued: IssuedCertificate = {
@@ -28,7 +28,7 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     not_before: past,
     expires_at: past,
     fingerprint_sha256: fingerprint('4'),
-    previous: [{ fingerprint_sha256: fingerprint('5'), expires_at: ahead }],
+    previous: [{ fingerprint_sha256: fingerprint('5'), expires_at: ahead, ca_id: 'a' }],
   };
   const revoked = revocationsOf(
     { nodes: [binding], issued: [issued] },

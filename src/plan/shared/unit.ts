@@ -112,7 +112,8 @@ export interface UnitSpec {
   resolvConf?: string;
   cpuMillicores?: number;
   memoryBytes?: number;
-  stopSignal: string;
+  /** Absent: that of the image, or else SIGTERM. */
+  stopSignal?: string;
   check?: UnitCheck;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;

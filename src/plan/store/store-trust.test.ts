@@ -62,7 +62,7 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['another controller after days without contact', before, seen({ history: historyOf('a', 'b', 'b', 'c', 'd', 'c') }), 'trusted'],
   ['so many controllers that the remembered one was dropped', before, seen({ history: historyOf('a', 'b', 'b', ...many) }), 'trusted'],
   ['the same at a lower revision', before, seen({ revision: 9, history: historyOf('a', 'b', 'b', ...many) }), 'older_state'],
-  ['the first history of an upgraded cluster', unmarked, seen({ history: historyOf('x') }), 'trusted'],
+  ['the first history of a cluster', unmarked, seen({ history: historyOf('x') }), 'trusted'],
   ['a broken history', before, seen({ history: 'invalid' }), 'trusted'],
   ['a broken history at a lower revision', before, seen({ history: 'invalid', revision: 99 }), 'older_state'],
   ['a history that begins again after it was broken', before, seen({ history: withNewMark('invalid', 'x', 1e12) }), 'trusted'],
@@ -114,9 +114,9 @@ describe('the memory of a store', () => {
       assert.ok(trustStore(memoryOf(before, view), seen()).trusted);
   });
 
-  test('it can be read from a file, also of an earlier version', () => {
+  test('it can be read from a file', () => {
     assert.deepEqual(parseStoreMemory(JSON.parse(JSON.stringify({ ...before, set_back: true, meta: {} }))), { ...before, set_back: true });
-    assert.deepEqual(parseStoreMemory({ cluster_id: 'demo', uid: 'one', epoch: 1, revision: 7, rewound: true }), {
+    assert.deepEqual(parseStoreMemory({ cluster_id: 'demo', uid: 'one', epoch: 1, revision: 7, set_back: true }), {
       uid: 'one',
       epoch: 1,
       revision: 7,

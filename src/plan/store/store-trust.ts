@@ -87,10 +87,10 @@ export function viewOfStore(clusterId: string, revision: number, read: (key: str
   };
 }
 
-/** The memory that a program saved to disk, also in an earlier version; undefined if it is invalid. */
+/** The memory that a program saved to disk; undefined if it is invalid. */
 export function parseStoreMemory(value: unknown): StoreMemory | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
-  const { uid, epoch, revision, mark, set_back: setBack, rewound } = value as Record<string, unknown>;
+  const { uid, epoch, revision, mark, set_back: setBack } = value as Record<string, unknown>;
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(revision) || (uid !== undefined && typeof uid !== 'string')) return undefined;
   const { number, id, changes } = (mark ?? {}) as Partial<HistoryMark>;
   const isMark = typeof number === 'number' && typeof id === 'string' && typeof changes === 'number';
@@ -99,8 +99,7 @@ export function parseStoreMemory(value: unknown): StoreMemory | undefined {
     epoch: Number(epoch),
     revision: Number(revision),
     ...(isMark && { mark: { number, id, changes } }),
-    // An earlier version of the controller used this name.
-    ...((setBack === true || rewound === true) && { set_back: true }),
+    ...(setBack === true && { set_back: true }),
   };
 }
 

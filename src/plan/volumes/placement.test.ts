@@ -134,22 +134,15 @@ test('if the operator has copied the data to another node, the next instance sta
   assert.deepEqual(placesOf(cluster), [other]);
 });
 
-test('the data of instances from an earlier version is recorded at once, also while they end', () => {
-  for (const last of [db({ replicas: 0 }), undefined]) {
+test('the data of an instance is recorded if the controller adopts it, or restores its assignment', () => {
+  for (const isManual of [true, false]) {
     const { cluster, home } = withData();
-    // The records as that version left them.
+    const [{ revision: _revision, ...manual } = assert.fail('it runs')] = cluster.instances('db');
     cluster.delete(volumeKey(cluster));
-    const [assignment] = cluster.assignments('db');
-    assert.ok(assignment);
-    const { volume_recorded: _recorded, ...previous } = assignment;
-    cluster.put('assignment', previous);
-    if (last) cluster.put('service', last);
-    else cluster.delete(cluster.key('service', 'db'));
+    cluster.delete(cluster.key('assignment', home, 'db', manual.instance_id));
+    if (isManual) cluster.put('instance', manual);
     settle(cluster);
-    assert.deepEqual(placesOf(cluster), []);
-    setNode(cluster, home, { intent: 'cordoned' });
-    apply(cluster, db());
-    assert.equal(blockedOf(cluster), `no_node ${home}`);
+    assert.equal(cluster.tables.volumes.get('db')?.get('0')?.record.node_id, home);
   }
 });
 

@@ -3,14 +3,13 @@
 // Guarantees: the transaction that creates the first instance with data also writes the volume record. The record outlives instances and
 // services. If the operator deletes the record or the node, the slot starts on another node without the data.
 import { dataVolumes, shareableVolumes } from '#model/defaults.ts';
-import type { Assignment, Run, Volume } from '#model/generated.ts';
+import type { Assignment, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { sameJson } from '#model/json.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
-import type { ServiceParts } from '#plan/cluster/services/instances.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
 
@@ -19,9 +18,9 @@ const mostSources = 32;
 /** Whether data binds an instance to its node. A broken record counts as data. */
 export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignment: Assignment | undefined): boolean {
   if (!assignment || assignment.job) return false;
-  const { node_id: node, run, service, slot, volume_recorded: isRecorded } = assignment;
+  const { node_id: node, run, service, slot } = assignment;
   if (dataVolumes(run).length === 0) return slot !== undefined && readsOwnData(volumes, { service, slot, run }, { node, run });
-  if (!isRecorded || slot === undefined || invalid.has(keyOf(clusterId, 'volume', service, String(slot)))) return true;
+  if (slot === undefined || invalid.has(keyOf(clusterId, 'volume', service, String(slot)))) return true;
   return volumes.get(service)?.get(String(slot))?.record.node_id === node;
 }
 
@@ -104,17 +103,9 @@ function isDeleted({ nodes }: PlanContext, id: string): boolean {
   return !entry && health === 'failed';
 }
 
-/** Marks an assignment as recorded, and returns the writes of its volume record. */
-export function withVolume(context: PlanContext, assignment: Assignment): { assignment: Assignment; writes: RecordWrite[] } {
-  const { node_id: node, run, service, slot } = assignment;
-  if (slot === undefined || dataVolumes(run).length === 0) return { assignment, writes: [] };
-  return { assignment: { ...assignment, volume_recorded: true }, writes: volumeWrites(context, { service, slot, node, run }) };
-}
-
-function volumeWrites(
-  context: PlanContext,
-  { service, slot, node, run }: { service: string; slot: number; node: string; run: Run | undefined },
-): RecordWrite[] {
+/** The write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
+export function volumeWrites(context: PlanContext, { node_id: node, run, service, slot }: Assignment): RecordWrite[] {
+  if (slot === undefined || dataVolumes(run).length === 0) return [];
   const { nowMs, tables } = context.snapshot;
   const key = context.key('volume', service, String(slot));
   if (tables.invalid.has(key)) return [];
@@ -132,21 +123,6 @@ function volumeWrites(
     created_at: existing?.created_at ?? timestamp(nowMs),
   };
   return [before ? replace(before, record) : { key, record, expect: 0 }];
-}
-
-/** Records the data of instances that an older version started. If a slot has several, the newest one counts. */
-export function recordVolumes(context: PlanContext, { instances }: ServiceParts): void {
-  const made = [...instances].sort((a, b) => a.entry.createRevision - b.entry.createRevision);
-  for (const { assignment } of made) {
-    if (!assignment || assignment.record.volume_recorded || assignment.record.job) continue;
-    const { assignment: noted, writes } = withVolume(context, assignment.record);
-    if (noted === assignment.record) continue;
-    const key = context.key('volume', noted.service, String(noted.slot));
-    planAction(context, 'volume_record', key, `instance ${noted.instance_id} has data on its node`, [
-      ...writes,
-      replace(assignment, noted),
-    ]);
-  }
 }
 
 /** Deletes the volume records of deleted nodes. */

@@ -93,7 +93,7 @@ test('replicas with data of their own stay apart, although another service uses 
   assert.ok(!before.includes(nodesOf(grown, 'db')[3] ?? ''));
 });
 
-/** Two services with data in volumes of the same name on different nodes, as an earlier version placed them. */
+/** Two services with data in volumes of the same name on different nodes. */
 function unrelated(): ModelCluster {
   const cluster = clusterOf(serviceWith('app', ['first']), serviceWith('db', ['second']));
   assert.notDeepEqual(nodesOf(cluster, 'app'), nodesOf(cluster, 'db'));

@@ -66,7 +66,7 @@ export class SharedVolumes {
         if (!this.#isLost(node)) for (const source of sources) this.#of(source).data.push({ service, slot: Number(slot), node, since });
       }
     for (const row of tables.assignments.values())
-      for (const { record } of row.values()) if (record.desired === 'running') this.add(record, record.volume_recorded);
+      for (const { record } of row.values()) if (record.desired === 'running') this.add(record, true);
     for (const row of tables.jobRuns.values())
       for (const { record } of row.values())
         for (const { index: slot, node_id: node } of record.tasks ?? [])

@@ -39,17 +39,15 @@ describe('permissions in etcd', () => {
     await etcd.etcdctl('user', 'add', 'friend', '--no-password');
     await etcd.etcdctl('role', 'add', 'photoncloud/demo-2/node/a');
     assert.equal(await access.isOn(), false);
-    const steps = await access.plan(all, { keepsMore: false });
+    const steps = await access.plan(all);
     assert.ok(steps.length > 20);
     // Interrupted in the middle, then repeated by two callers.
     await access.apply(steps.slice(0, 9));
-    await Promise.all(
-      [access.plan(all, { keepsMore: false }), access.plan(all, { keepsMore: false })].map(async (rest) => access.apply(await rest)),
-    );
-    assert.deepEqual(await access.plan(all, { keepsMore: false }), []);
+    await Promise.all([access.plan(all), access.plan(all)].map(async (rest) => access.apply(await rest)));
+    assert.deepEqual(await access.plan(all), []);
     await access.turnOn();
     assert.equal(await access.isOn(), true);
-    assert.deepEqual(await access.plan(all, { keepsMore: false }), []);
+    assert.deepEqual(await access.plan(all), []);
 
     const root = certificates.write('root', { kind: 'controller' });
     const byHand = (...args: string[]) => etcd.etcdctl(...args, '--cert', root.certFile, '--key', root.keyFile);
@@ -57,7 +55,7 @@ describe('permissions in etcd', () => {
     await byHand('role', 'grant-permission', role, 'readwrite', 'z', 'zz');
     await byHand('role', 'grant-permission', role, 'readwrite', '--prefix=true', 'photoncloud/clusters/demo/instances/');
     await byHand('user', 'delete', 'mesh@demo');
-    const mending = await access.plan(all, { keepsMore: false });
+    const mending = await access.plan(all);
     assert.deepEqual(mending, [
       { step: 'grant_right', role, prefix: 'photoncloud/clusters/demo/instances/', write: false },
       { step: 'revoke_right', role, prefix: 'z to zz' },
@@ -65,7 +63,7 @@ describe('permissions in etcd', () => {
       { step: 'grant_role', user: 'mesh@demo', role: 'photoncloud/demo/mesh' },
     ]);
     await access.apply(mending);
-    assert.deepEqual(await access.plan(all, { keepsMore: false }), []);
+    assert.deepEqual(await access.plan(all), []);
     assert.match(await byHand('user', 'list'), /^friend$/m);
     assert.match(await byHand('role', 'list'), /^photoncloud\/demo-2\/node\/a$/m);
   });
@@ -98,7 +96,7 @@ describe('permissions in etcd', () => {
     await denied(late.get(own));
     // The plan for all clients removes what the deletion left.
     await access.grant(node('late'));
-    assert.deepEqual(await access.plan(all, { keepsMore: false }), [
+    assert.deepEqual(await access.plan(all), [
       { step: 'delete_user', user: 'node-late@demo' },
       { step: 'delete_role', role: 'photoncloud/demo/node/late' },
     ]);

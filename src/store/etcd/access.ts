@@ -34,11 +34,8 @@ import type { StoreOptions } from '#store/options.ts';
 export interface StoreAccess {
   /** Whether etcd's authentication is on. Needs no permission. */
   isOn(): Promise<boolean>;
-  /**
-   * The steps that give these clients their permissions, and take them from all other nodes. `keepsMore`: the clients keep permissions that
-   * only earlier versions need.
-   */
-  plan(clients: readonly StoreClient[], options: { keepsMore: boolean }): Promise<StoreUserStep[]>;
+  /** The steps that give these clients their permissions, and take them from all other nodes. */
+  plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]>;
   apply(steps: readonly StoreUserStep[]): Promise<void>;
   /** Turns authentication on. Creates the user `root` without a password if it does not exist. */
   turnOn(): Promise<void>;
@@ -89,11 +86,11 @@ class EtcdAccess implements StoreAccess {
     });
   }
 
-  async plan(clients: readonly StoreClient[], options: { keepsMore: boolean }): Promise<StoreUserStep[]> {
+  async plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]> {
     const found = await this.#read(clients);
     const desired = new Set(clients.map((client) => storeUser(this.#clusterId, client)));
     const gone = nodesWithRoles(this.#clusterId, found.roles.keys()).filter((client) => !desired.has(storeUser(this.#clusterId, client)));
-    return [...stepsToGrant(this.#clusterId, clients, found, options), ...stepsToRevoke(this.#clusterId, gone, found)];
+    return [...stepsToGrant(this.#clusterId, clients, found), ...stepsToRevoke(this.#clusterId, gone, found)];
   }
 
   async apply(steps: readonly StoreUserStep[]): Promise<void> {
@@ -124,7 +121,9 @@ class EtcdAccess implements StoreAccess {
   }
 
   async grant(client: StoreClient): Promise<void> {
-    await this.apply(stepsToGrant(this.#clusterId, [client], await this.#read([client]), { keepsMore: true }));
+    const steps = stepsToGrant(this.#clusterId, [client], await this.#read([client]));
+    // Other clients share these roles: only the leader and `store secure` revoke their rights.
+    await this.apply(steps.filter(({ step }) => step !== 'revoke_right'));
   }
 
   async revoke(client: StoreClient): Promise<void> {

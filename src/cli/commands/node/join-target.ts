@@ -78,8 +78,7 @@ export async function findJoinTarget(context: Context): Promise<JoinTarget> {
   const found = await readOne(context, 'ca', []);
   const record = found && (entryOf(found)?.record as CertificateAuthorities | undefined);
   const signing = record && signingCa(record);
-  // Records of earlier versions do not name the root of an issuing CA, but have only one root.
-  const root = signing && trustedRoots(record).find(({ ca_id }) => ca_id === (signing.root_id ?? ca_id));
+  const root = signing && trustedRoots(record).find(({ ca_id }) => ca_id === signing.root_id);
   if (!root) {
     throw new PhotonError('not_found', `cluster ${clusterId} has no CA that signs certificates`, {
       next: 'Create one on the machine of a controller: photoncloud-ctl cert init',

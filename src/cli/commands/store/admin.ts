@@ -84,7 +84,7 @@ async function administering(context: Context, { storeCa, members, foreignCa }: 
   for (const candidate of [minted, configured]) {
     const access = openStoreAccess(context.clusterId, candidate);
     try {
-      await access.plan([], { keepsMore: true });
+      await access.plan([]);
       return candidate;
     } catch (thrown) {
       if (asPhotonError(thrown).code !== 'store_denied') throw thrown;

@@ -65,7 +65,7 @@ test('each role reads and writes exactly its records', async () => {
     const client = { kind: 'operator', name: role, role } as const;
     const store = openEtcd({ endpoints: [server.url], ...certificates.write(role, client) });
     try {
-      assert.deepEqual((await checkRights('demo', client, store, { mayHaveMore: false })).wrong, []);
+      assert.deepEqual((await checkRights('demo', client, store)).wrong, []);
     } finally {
       await store.close();
     }

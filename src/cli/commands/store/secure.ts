@@ -5,14 +5,12 @@ import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
-import type { Node } from '#model/generated.ts';
-import { isOlderAgent } from '#plan/cluster/reports/older-agents.ts';
 import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import { idsOfFound, listKind } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
 import type { CaSource } from './certificates.ts';
@@ -41,8 +39,7 @@ export function secureStore(context: Context, options: SecureOptions): Promise<n
     const lacking = members.filter((member) => !(isOn && member.anonymous.answer === 'none') && lacksOf(member, storeCa).length > 0);
     if (lacking.length === 0) return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
     if (isOn && !options.dryRun) {
-      const { ids, older } = await nodesOf(admin);
-      await access.apply(await access.plan(clientsOf(ids), { keepsMore: older.length > 0 }));
+      await access.apply(await access.plan(clientsOf(await nodesOf(admin))));
       // The new files may be from a CA that the operator's configuration does not trust yet.
       await renewOperatorCredentials(context, administrator);
     }
@@ -113,40 +110,28 @@ export async function prepareMembers(
 
 type Full = Required<Administrator>;
 
-/** `older`: nodes whose agents write other records than their reports. */
-async function nodesOf(context: Context): Promise<{ ids: string[]; older: string[] }> {
-  const [nodes, reports] = await Promise.all([listKind(context, 'node'), listKind(context, 'node-report')]);
-  const reporting = new Set(reports.map((found) => idsOfFound(found)[0]));
-  const idOf = (found: Found): string => idsOfFound(found)[0] ?? '';
-  const older = nodes.filter((found) => isOlderAgent(entryOf(found)?.record as Node | undefined, reporting.has(idOf(found))));
-  return { ids: nodes.map(idOf), older: older.map(idOf) };
+async function nodesOf(context: Context): Promise<string[]> {
+  return (await listKind(context, 'node')).map((found) => idsOfFound(found)[0] ?? '');
 }
 
 interface PlannedRights {
   isOn: boolean;
   steps: readonly StoreUserStep[];
   nodes: readonly string[];
-  hasOlderAgents: boolean;
   facts: StoreFacts & { count: number };
 }
 
 async function planRights({ admin, access }: Full, isOn: boolean): Promise<PlannedRights> {
   const { endpoints } = admin;
-  const { ids: nodes, older } = await nodesOf(admin);
-  if (!isOn && older.length > 0) {
-    throw new PhotonError('unsupported', `the agents of ${older.join(', ')} are of an earlier version, which needs more permissions`, {
-      next: 'Upgrade and restart them, then run the command again. Delete the records of nodes that are gone for good',
-    });
-  }
-  const hasOlderAgents = older.length > 0;
-  const steps = await access.plan(clientsOf(nodes), { keepsMore: hasOlderAgents });
+  const nodes = await nodesOf(admin);
+  const steps = await access.plan(clientsOf(nodes));
   const facts = await access.members();
   if (!isOn && facts.count > endpoints.length) {
     throw new PhotonError('invalid_argument', `only ${count(endpoints.length, 'endpoint')} given, but etcd has ${facts.count} members`, {
       next: 'Name all members with --endpoints: a member that accepts no certificates would lock out its clients',
     });
   }
-  return { isOn, steps, nodes, hasOlderAgents, facts };
+  return { isOn, steps, nodes, facts };
 }
 
 async function setRights(context: Context, administrator: Full, { isOn, dryRun }: { isOn: boolean; dryRun: boolean }): Promise<number> {
@@ -160,27 +145,19 @@ export async function turnRightsOn(context: Context, administrator: Full): Promi
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
-async function applyRights(
-  context: Context,
-  administrator: Full,
-  { isOn, steps, nodes, hasOlderAgents, facts }: PlannedRights,
-): Promise<Secured> {
+async function applyRights(context: Context, administrator: Full, { isOn, steps, nodes, facts }: PlannedRights): Promise<Secured> {
   const { admin, access } = administrator;
   await access.apply(steps);
   const configFile = await renewOperatorCredentials(context, administrator);
   if (!isOn) await access.turnOn();
   if (!isOn || steps.length > 0)
     await commitAudited(admin, { writes: [] }, [{ action: 'store_secured', subject: `store/${admin.clusterId}`, count: steps.length }]);
-  const checked = await checkAll(administrator, nodes[0], { mayHaveMore: hasOlderAgents });
+  const checked = await checkAll(administrator, nodes[0]);
   const store = isEmbedded(facts) ? nameOfStore(facts) : `etcd ${facts.version}`;
   return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
 }
 
-async function checkAll(
-  { admin, access, storeCa, foreignCa }: Full,
-  nodeId: string | undefined,
-  options: { mayHaveMore: boolean },
-): Promise<Checked> {
+async function checkAll({ admin, access, storeCa, foreignCa }: Full, nodeId: string | undefined): Promise<Checked> {
   const { clusterId, endpoints } = admin;
   const node: StoreClient = { kind: 'node', name: nodeId ?? nobody };
   const clients: StoreClient[] = [node, { kind: 'mesh' }, { kind: 'operator' }];
@@ -190,7 +167,7 @@ async function checkAll(
     for (const client of clients) {
       const issued = storeCa.client(client, 3_600_000);
       const view = admin.over({ endpoints, identity: () => issued, ...(foreignCa !== undefined && { caFile: foreignCa }) });
-      const { count, wrong } = await checkRights(clusterId, client, view.store, options);
+      const { count, wrong } = await checkRights(clusterId, client, view.store);
       await view.store.close();
       all.count += count;
       all.wrong.push(...wrong);

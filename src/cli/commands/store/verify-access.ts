@@ -35,21 +35,15 @@ export interface Checked {
   wrong: string[];
 }
 
-/** `store`: connected with the client's certificate. `mayHaveMore`: older agents keep the permissions that they need. */
-export async function checkRights(
-  clusterId: string,
-  client: StoreClient,
-  store: Store,
-  { mayHaveMore }: { mayHaveMore: boolean },
-): Promise<Checked> {
+/** `store`: connected with the client's certificate. */
+export async function checkRights(clusterId: string, client: StoreClient, store: Store): Promise<Checked> {
   const accesses = accessesOf(clusterId, client);
   const wrong: string[] = [];
   const queue = accesses.values();
   await Promise.all(
     Array.from({ length: atOnce }, async () => {
       for (const { key, write, expected } of queue) {
-        const isRight = (await isAccepted(store, key, write)) === expected;
-        if (isRight || (mayHaveMore && !expected)) continue;
+        if ((await isAccepted(store, key, write)) === expected) continue;
         const verb = write ? 'write' : 'read';
         wrong.push(
           `${storeUser(clusterId, client)} ${expected ? `can't ${verb} ${key}, but needs to` : `can ${verb} ${key}, but must not`}`,

@@ -28,8 +28,7 @@ export async function readVolumes(context: Context, agents: Pick<Agents, 'volume
       try {
         reports.set(node, await agents.volumes(node, signal));
       } catch (thrown) {
-        const { code, message } = asPhotonError(thrown);
-        problems.set(node, code === 'not_found' ? 'its agent is of an older version, which reports no volumes' : message);
+        problems.set(node, asPhotonError(thrown).message);
       }
     }),
   );

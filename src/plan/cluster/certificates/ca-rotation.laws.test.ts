@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import type { CertificateAuthorities, CertificateBinding } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
-import { type AuthorityRecord, isRotating, rootIdOf, signingCa, trustedRoots, withGeneration } from '#plan/security/ca-record.ts';
+import { type AuthorityRecord, isRotating, signingCa, trustedRoots, withGeneration } from '#plan/security/ca-record.ts';
 import { evaluateRotation } from './ca-rotation.ts';
 import { createContext } from '#plan/cluster/context.ts';
 import { clusterId, ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
@@ -129,7 +129,7 @@ class Story {
   /** An agent accepts only a certificate that its own bundle trusts. */
   renew(id: string): void {
     const signing = signingCa(this.record);
-    if (!signing || !this.bundles.get(id)?.includes(rootIdOf(this.record, signing) ?? '')) return;
+    if (!signing || !this.bundles.get(id)?.includes(signing.root_id ?? '')) return;
     const before = this.cluster.tables.nodeBindings.get(id)?.record;
     const nowMs = this.cluster.nowMs;
     const binding: CertificateBinding = {
@@ -152,10 +152,10 @@ class Story {
     const signing = signingCa(this.record);
     assert.ok(signing, 'a CA signs');
     const roots = trustedRoots(this.record).map(({ ca_id }) => ca_id);
-    assert.ok(roots.includes(rootIdOf(this.record, signing) ?? ''));
+    assert.ok(roots.includes(signing.root_id ?? ''));
     for (const [id, bundle] of this.bundles) {
       if (!this.isAlive(id) || this.behind.has(id)) continue;
-      assert.ok(bundle.includes(rootIdOf(this.record, signing) ?? ''), `${id} does not trust the CA that signs`);
+      assert.ok(bundle.includes(signing.root_id ?? ''), `${id} does not trust the CA that signs`);
       const held = this.cluster.tables.nodeBindings.get(id)?.record;
       if (!held || (parseTimestamp(held.expires_at) ?? 0) <= this.cluster.nowMs) continue;
       const root = held.ca_id.replace('ca-', 'root-');

@@ -195,18 +195,6 @@ test("an etcd under the cluster's CA must trust the next CA before it signs, and
   assert.deepEqual(cluster.states(), done);
 });
 
-test('a CA record of an earlier version, without roles, can be rotated', () => {
-  const cluster = new Rotating();
-  const [root, issuing] = generation('a', 'signing', cluster.nowMs).map(({ role: _role, root_id: _root, ...rest }) => rest);
-  assert.ok(root && issuing);
-  cluster.put('ca', { authorities: [root, issuing] });
-  assert.deepEqual(cluster.waits(), []);
-  cluster.put('ca', withGeneration(cluster.authorities, generation('b', 'published', cluster.nowMs)));
-  for (const id of ['n1', 'n2']) cluster.trust(id, 'root-b');
-  assert.deepEqual([cluster.step(), cluster.states()], [true, renewing]);
-  assert.deepEqual([cluster.step(), cluster.states()], [true, done]);
-});
-
 test('each step is reported once, and the size of the record is limited', () => {
   const cluster = new Rotating();
   for (const id of ['n1', 'n2']) cluster.trust(id, 'root-b');

@@ -7,7 +7,7 @@ import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import { explain, type Explained, explainReason } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import type { Act } from '#plan/security/audit-chain.ts';
-import { type AuthorityRecord, caAuditEntries, isIssuing, nextCa, rootIdOf, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
+import { type AuthorityRecord, caAuditEntries, isIssuing, nextCa, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { backdateMs, type NamedCertificate } from '#plan/security/certificate-lifetime.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
 import { provenMs } from '#plan/cluster/nodes/clock-skew.ts';
@@ -80,10 +80,7 @@ function withState(
   const since = timestamp(nowMs);
   const authorities = record.authorities.map((authority): AuthorityRecord => {
     const state = states.get(authority.ca_id);
-    if (state === undefined) return authority;
-    const role = isIssuing(authority) ? 'issuing' : 'root';
-    const rootId = role === 'issuing' ? rootIdOf(record, authority) : undefined;
-    return { ...authority, role, ...(rootId !== undefined && { root_id: rootId }), state, since };
+    return state === undefined ? authority : { ...authority, state, since };
   });
   return { ...record, authorities };
 }
@@ -103,7 +100,7 @@ function evaluateTrust(context: PlanContext, record: CertificateAuthorities, nex
     waits: [
       ...withoutKey(context, next.ca_id),
       ...byStore(context, ({ takes }) => (takes.includes(next.ca_id) ? undefined : explain('ca_store_distrusts', { ca: next.ca_id }))),
-      ...withoutTrust(context, rootIdOf(record, next) ?? '', finish === true),
+      ...withoutTrust(context, next.root_id ?? '', finish === true),
     ],
     next: withState(record, states.set(next.ca_id, 'signing'), context.snapshot.nowMs),
   };
@@ -156,11 +153,11 @@ interface Holding {
 
 function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
   const signing = signingCa(record);
-  const kept = signing && rootIdOf(record, signing);
+  const kept = signing?.root_id;
   const roots = new Set(trustedRoots(record).map(({ ca_id }) => ca_id));
   // Without a signing CA, no replacement for the roots is known.
   if (!signing || kept === undefined || !roots.delete(kept) || roots.size === 0) return undefined;
-  const issuing = record.authorities.filter(isIssuing).map((authority) => ({ id: authority.ca_id, rootId: rootIdOf(record, authority) }));
+  const issuing = record.authorities.filter(isIssuing).map((authority) => ({ id: authority.ca_id, rootId: authority.root_id }));
   const existing = new Set(issuing.filter(({ rootId }) => rootId === kept).map(({ id }) => id));
   return {
     step: 'renewal',
@@ -182,7 +179,7 @@ function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, o
 function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
   const nowMs = provenMs(context.snapshot);
-  const isOld = ({ ca_id }: NamedCertificate): boolean => ca_id === undefined || !existing.has(ca_id);
+  const isOld = ({ ca_id }: NamedCertificate): boolean => !existing.has(ca_id);
   const endOf = ({ expires_at, fingerprint_sha256 }: NamedCertificate): number => {
     const revoked = tables.revoked.get(fingerprint_sha256);
     const expiresMs = parseTimestamp(expires_at) ?? Number.POSITIVE_INFINITY;

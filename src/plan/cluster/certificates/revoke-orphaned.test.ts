@@ -20,7 +20,7 @@ class Certified extends ModelCluster {
       ca_id: 'ca',
       expires_at: timestamp(expiresMs),
       fingerprint_sha256: fingerprint(name),
-      previous: [{ fingerprint_sha256: fingerprint(`${name}-previous`), expires_at: timestamp(expiresMs - dayMs) }],
+      previous: [{ fingerprint_sha256: fingerprint(`${name}-previous`), expires_at: timestamp(expiresMs - dayMs), ca_id: 'ca' }],
     };
     const rotated = { ...common, last_rotated_at: timestamp(this.nowMs) };
     if (service === undefined) return this.put('node-certificate', rotated, nodeId);

@@ -376,7 +376,12 @@ test("an attempt that waits too long for its engine is cancelled, but only if it
     const node = cluster.node(first.node_id);
     assert.ok(node);
     const since = timestamp(cluster.nowMs);
-    cluster.put('node', { ...node, conditions: [{ type: 'engine_unreachable', reason: 'docker', message: 'no answer', since }] });
+    cluster.put('node', {
+      ...node,
+      conditions: [
+        { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'no answer', since },
+      ],
+    });
     // The image pull before that took long.
     cluster.pass(300);
     const reason = reasonFields(reasonOf('engine_unreachable', { problem: 'no answer' }));

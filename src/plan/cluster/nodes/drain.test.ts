@@ -106,7 +106,7 @@ test('the reason of a draining instance is shown without its code', () => {
   const open = reasonOf('draining');
   assert.equal(messageOf(reasonFields(open)), `it is draining: ${sentenceOf(open)}`);
   assert.equal(messageOf({ reason: 'invented_later: odd', reason_code: 'invented_later' }), 'it is draining: odd');
-  assert.equal(messageOf({ reason: 'of an older agent' }), 'it is draining: of an older agent');
+  assert.equal(messageOf({ reason: 'without a code' }), 'it is draining: without a code');
   assert.equal(messageOf({}), 'it is draining');
 });
 

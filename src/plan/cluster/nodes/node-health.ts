@@ -140,9 +140,9 @@ export function lacksEngine({ conditions = [] }: Pick<Node, 'conditions'>, drive
   return silentEngines(conditions).includes(driver);
 }
 
-/** Drivers whose engines do not answer. Older agents report the driver as the reason. */
+/** Drivers whose engines do not answer. */
 function silentEngines(conditions: NonNullable<Node['conditions']>): unknown[] {
-  return conditions.flatMap(({ type, reason, details }) => (type === 'engine_unreachable' ? [details?.['driver'] ?? reason] : []));
+  return conditions.flatMap(({ type, details }) => (type === 'engine_unreachable' ? [details?.['driver']] : []));
 }
 
 /** Whether new instances may be placed on a node; if not, the filter `active` refuses it. Without a driver, all engines must answer. */

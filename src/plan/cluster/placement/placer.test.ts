@@ -6,7 +6,9 @@ import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts'
 
 const since = '2026-01-01T00:00:00.000Z';
 const deadEngine: Partial<Node> = {
-  conditions: [{ type: 'engine_unreachable', reason: 'docker', message: 'it does not answer', since }],
+  conditions: [
+    { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'it does not answer', since },
+  ],
 };
 
 const clusterOf = (...ids: string[]): ModelCluster => {

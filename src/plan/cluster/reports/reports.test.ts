@@ -5,7 +5,6 @@ import { reportedKeyOf } from '#model/keys.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
-import { hasOlderAgents } from './older-agents.ts';
 
 /** A cluster with an instance of `web` on node `a` that its agent has not reported yet. */
 function begin(): { cluster: ModelCluster; id: string; instance: () => ServiceInstance } {
@@ -153,16 +152,5 @@ describe('the report of a node', () => {
       writes.filter((keys) => keys.length > 0),
       [expected, expected],
     );
-  });
-
-  test('shows that its agent writes no other records', () => {
-    const { cluster } = begin();
-    assert.equal(hasOlderAgents(cluster.tables), false, 'no agent has reported yet');
-    cluster.put('node', { ...(cluster.node('a') ?? assert.fail()), last_heartbeat: timestamp(cluster.nowMs) });
-    assert.equal(hasOlderAgents(cluster.tables), true);
-    confirm(cluster);
-    assert.equal(hasOlderAgents(cluster.tables), false);
-    cluster.putText(cluster.key('node', 'b'), '{}');
-    assert.equal(hasOlderAgents(cluster.tables), true, 'an invalid record may be of a node with an older agent');
   });
 });

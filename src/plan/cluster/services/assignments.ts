@@ -182,8 +182,6 @@ export function meshOf(
     const bind = upstreamBind({ use, shared, addr, service: service.name }, calledName(called), fixed);
     if (bind !== undefined) upstreams.push({ ...called, bind });
   }
-  // Agents of older versions ignore `port`, and use the last upstream to a service.
-  upstreams.sort((a, b) => Number(a.port === undefined) - Number(b.port === undefined));
   return {
     mode: 'agent',
     ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),

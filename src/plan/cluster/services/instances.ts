@@ -145,7 +145,7 @@ export function exists(view: InstanceView): boolean {
   return !view.gone && !view.failedWithNode && !view.stranded;
 }
 
-/** Whether an instance has this reason. Older agents write no code, so their reasons are unknown. */
+/** Whether an instance has this reason. */
 export function hasReason({ reason_code }: Pick<ServiceInstance, 'reason_code'>, code: string): boolean {
   return reason_code === code;
 }

@@ -5,6 +5,7 @@ import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { endingOf, healthNow, type InstanceSpec, managedAssignment, refreshed, specOf, withLocalPorts } from './assignments.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
+import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { sameJson } from '#model/json.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
@@ -66,7 +67,7 @@ function portsWrite(view: InstanceView, assignment: Assignment): RecordWrite[] {
   return noted === view.record ? [] : [replace(view.entry, noted)];
 }
 
-/** Adds the local ports to a record that an older version or an operator wrote without them. */
+/** Adds the local ports to a record that an operator wrote without them. */
 function notePorts(context: PlanContext, view: InstanceView, assignment: Assignment): void {
   const writes = portsWrite(view, assignment);
   if (writes.length > 0) planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
@@ -128,5 +129,6 @@ function assignAgain(context: PlanContext, view: InstanceView, decision: Rollout
   planAction(context, 'assignment_write', key, 'the assignment of this instance is missing', [
     { key, record: assignment, expect: 0 },
     ...portsWrite(view, assignment),
+    ...volumeWrites(context, assignment),
   ]);
 }

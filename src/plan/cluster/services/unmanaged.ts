@@ -14,7 +14,6 @@ import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/cluster/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/cluster/status.ts';
-import { recordVolumes } from '#plan/volumes/placement.ts';
 
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
@@ -122,7 +121,6 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
     const ours = view.assignment !== undefined || view.record.slot !== undefined;
     if (ours) endInstance(context, view, 'its service is deleted');
   }
-  recordVolumes(context, parts);
   for (const orphan of parts.orphans) endOrphan(context, orphan);
   deleteEnded(context, parts, (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view));
   const left = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);

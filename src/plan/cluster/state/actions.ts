@@ -14,7 +14,6 @@ export const clusterActionKinds = {
   revision_record: 'record the run spec of a revision',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
-  volume_record: 'record which node has the data of an instance',
   instance_create: 'start an instance',
   instance_adopt: 'adopt an instance that was written by hand',
   instance_restore: 'restore an instance record that was deleted by hand',

@@ -4,7 +4,7 @@
 import type { Steps } from '#plan/node/local-instances.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { isIssuing, rootIdOf, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
+import { isIssuing, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import type { IssuerView, NodeSnapshot, ServedView, SupersededView } from '#plan/node/snapshot.ts';
 
 export const trustKey = 'trust';
@@ -34,8 +34,6 @@ export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined
   // If a sidecar does not answer, its roots are unknown. A stopped sidecar reads the bundle when it starts.
   if (running && [...mesh.files.keys()].some((service) => !mesh.asked.has(service))) return undefined;
   const served = [...mesh.served.values()].filter(({ fingerprintSha256 }) => fingerprintSha256 !== '');
-  // Sidecars of older versions do not report their roots.
-  if (served.some(({ trusts }) => trusts.length === 0)) return undefined;
   const bundles = [trust.bundle, ...served.map(({ trusts }) => trusts)];
   return trustedRoots(trust.record)
     .filter(({ fingerprint_sha256 }) => bundles.every((trusts) => trusts.includes(fingerprint_sha256)))
@@ -57,7 +55,7 @@ export function supersededView(
   const signing = record && signingCa(record);
   if (!signing || !issuer || issuer.caId === signing.ca_id) return undefined;
   const own = record.authorities.find((authority) => isIssuing(authority) && authority.ca_id === issuer.caId);
-  const rootId = own && rootIdOf(record, own);
+  const rootId = own?.root_id;
   // A controller that did not know of the change yet may have issued the certificate later: its wait starts then.
   const sinceMs = Math.max(parseTimestamp(signing.since) ?? 0, issuer.atMs);
   return {

@@ -208,7 +208,7 @@ test('a task whose address is in use gets another container, as it never ran; ot
   assert.deepEqual([steps(broken), begunIn(broken)], [[], ['web/a']]);
 });
 
-test('a container of an older version is reached at its current address; while it is stopped, at its published port', () => {
+test('a container is reached at its address; without one, at its published port', () => {
   const one = assignment('a');
   const at = (change: Partial<Unit>) => {
     const [work] = localInstancesOf(stateOf([one], [unit('a', change)]));

@@ -130,7 +130,7 @@ test('a service can mount its own /etc/resolv.conf', () => {
       assert.equal(specOf({ text: current }, run)?.resolvConf, undefined);
 });
 
-test('a stopped container with the file of another data directory is replaced; a running one, and one of an older version, stay', () => {
+test('a stopped container with the file of another data directory is replaced; a running one, and one without the file, stay', () => {
   const kinds = (change: Partial<Unit>, run: Run = {}): string[] => {
     const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];
     const engines = { docker: { known: true, value: [unit('a', change)] }, process: undefined } as const;

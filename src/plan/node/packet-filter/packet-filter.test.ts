@@ -148,7 +148,7 @@ test('a service is known by the user that the agent gives it, once its processes
   const known = /meta skuid map \{ 1000 : 10\.211\.0\.7 \}/;
   assert.match(rules(-1), known, 'before its first start');
   assert.match(rules(1000), known);
-  assert.doesNotMatch(rules(), /skuid map/, 'a process of the previous version');
+  assert.doesNotMatch(rules(), /skuid map/, 'a process whose user is unknown');
 });
 
 test('only sidecars answer at control ports and upstreams, also those of containers', () => {

@@ -3,6 +3,7 @@
 import { extraPortsOf, meshModeOf } from '#model/defaults.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
+import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
@@ -76,7 +77,7 @@ function adopt(
   };
   const assignment = managedAssignment(use, target, instance);
   const key = context.key('assignment', instance.node_id, instance.service, instance.instance_id);
-  const writes: RecordWrite[] = [replace(entry, withLocalPorts(instance, assignment))];
+  const writes: RecordWrite[] = [replace(entry, withLocalPorts(instance, assignment)), ...volumeWrites(context, assignment)];
   if (!before) writes.push({ key, record: assignment, expect: 0 });
   else if (!sameJson(before.record, assignment)) writes.push(replace(before, assignment));
   return { record: instance, writes };

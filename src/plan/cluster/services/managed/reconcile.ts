@@ -5,7 +5,6 @@ import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
-import { recordVolumes } from '#plan/volumes/placement.ts';
 import type { ServiceReport } from '#plan/cluster/status.ts';
 import { actOnSlots } from './act.ts';
 import { writeAdoptions } from './adopt.ts';
@@ -43,7 +42,6 @@ function maintainRecords({ managed, deletedBySuccessor }: Pass, orphans: Readonl
   writeAdoptions(context, adoptions);
   for (const orphan of orphans.get('delete') ?? []) deleteOrphan(context, orphan);
   for (const orphan of orphans.get('restore') ?? []) restoreOrphan(context, orphan);
-  recordVolumes(context, parts);
   deleteEnded(context, parts, (view) => deletedBySuccessor.has(view));
   keepUpToDate(context, entry, parts, decision);
   recordRevisions(managed);

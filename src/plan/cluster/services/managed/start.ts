@@ -8,7 +8,7 @@ import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
-import { dataHomeOf, whyHomeless, withVolume } from '#plan/volumes/placement.ts';
+import { dataHomeOf, whyHomeless, volumeWrites } from '#plan/volumes/placement.ts';
 import type { SharedHome } from '#plan/volumes/shared.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -248,7 +248,7 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
     desired: 'running',
     ...(pinned && { pinned: true }),
   };
-  const { assignment, writes } = withVolume(context, managedAssignment(use, target, instance));
+  const assignment = managedAssignment(use, target, instance);
   if (assignment.run?.volumes?.length) context.sharedVolumes().add(assignment);
   const key = context.key('instance', service.name, instance.instance_id);
   const assignmentKey = context.key('assignment', use.view.id, service.name, instance.instance_id);
@@ -256,6 +256,6 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
     ...gone.flatMap(deletionOf),
     { key, record: withLocalPorts(instance, assignment), expect: 0 },
     { key: assignmentKey, record: assignment, expect: 0 },
-    ...writes,
+    ...volumeWrites(context, assignment),
   ]);
 }

@@ -18,7 +18,8 @@ import { Calls } from './outbound/router.ts';
 import { formatAddress, type IdentityFiles, inboundName, type LocalAddress, type ServiceConfig } from './config/config.ts';
 import type { Discovery } from './discovery/discovery.ts';
 import { type Identity, type IdentityText, loadIdentity, readIdentity } from './config/identity.ts';
-import { Inbound, type Verdict } from './inbound/listener.ts';
+import { Inbound } from './inbound/listener.ts';
+import type { PolicyResult } from './inbound/options.ts';
 import { CallFailure } from './io/call-failure.ts';
 import type { Client, Clients } from './io/clients.ts';
 import type { Limits } from './io/limits.ts';
@@ -311,7 +312,7 @@ export class MeshService {
   }
 
   /** Refuses all callers until policies and revocations are known, as they could forbid the call. */
-  #check(caller: Caller): Verdict {
+  #check(caller: Caller): PolicyResult {
     const query = this.#policyQuery();
     const access = accessOf(query, caller.transport === 'mtls' ? caller.source : undefined);
     if (!this.#ports.discovery.isKnown) return { admitted: false, rule: { from: 'service_unknown' }, access };

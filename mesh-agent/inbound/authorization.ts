@@ -1,0 +1,65 @@
+// Applies revocations and policies to an identified caller, when it connects and after each change.
+// Guarantees: revocation is checked before policies. A caller that may not call the service gets the reason as the response to each
+// request; over tcp it is disconnected. An open connection is reset if its caller loses its access, or its certificate is revoked.
+import { describeAccess } from '#plan/security/access-policy.ts';
+import { type Caller, describeRule } from '#plan/security/mtls-policy.ts';
+import type { Connection, Peer } from './connection.ts';
+import type { Denial } from './http.ts';
+import type { PortContext } from './options.ts';
+import { countRefusal, type Refusal, refuse } from './refusal.ts';
+
+/** Why the caller may not connect, or undefined. Also sets `peer.deniedBy`: such a caller may connect, and gets the reason later. */
+export function authorize(context: PortContext, peer: Peer): Refusal | undefined {
+  const { caller, fingerprint } = peer;
+  if (fingerprint !== undefined && context.revoked().has(fingerprint)) {
+    return { reason: 'revoked', message: `the certificate ${fingerprint} is revoked` };
+  }
+  const { admitted, rule, access } = context.check(caller);
+  peer.deniedBy = access.allowed ? undefined : access.rule;
+  if (admitted) return undefined;
+  return {
+    reason: `policy_refuses_${caller.transport}`,
+    message: `${describeRule(rule)} does not allow ${nameOf(caller)} to connect with ${caller.transport}`,
+  };
+}
+
+/** Why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get the reason. */
+export function reauthorize(context: PortContext, peer: Peer): Refusal | undefined {
+  const wasAllowed = !peer.deniedBy;
+  const refusal = authorize(context, peer);
+  if (refusal) return { reason: refusal.reason, message: `${refusal.message} (the connection was open)` };
+  const denial = wasAllowed ? denialOf(context, peer) : undefined;
+  return denial && { reason: 'access_denied', message: `${denial.message} (the connection was open)`, rule: denial.rule };
+}
+
+/** Why the caller may not call the service, as of its last check; undefined if it may. */
+export function denialOf({ service }: PortContext, { caller, deniedBy }: Peer): Denial | undefined {
+  if (!deniedBy) return undefined;
+  const rule = describeAccess(deniedBy);
+  return { rule, message: `${nameOf(caller)} may not call ${service}: ${rule}` };
+}
+
+/** The same for one HTTP request, which it counts if it is denied. */
+export function checkRequest(context: PortContext, connection: Connection | undefined): Denial | undefined {
+  const peer = connection?.peer;
+  const denial = peer && denialOf(context, peer);
+  if (denial) countRefusal(context, connection, 'access_denied', denial.rule);
+  return denial;
+}
+
+/** Resets a denied connection to a service of protocol `tcp`, which has no form for the reason. */
+export function denyTcp(context: PortContext, connection: Connection, { message, rule }: Denial): void {
+  const { accessLog, called: target, clock } = context;
+  const code = 'access_denied';
+  if (accessLog.wants(undefined, code)) {
+    const { peer, since, spiffeId: source } = connection;
+    const unasked = { method: undefined, path: undefined, status: undefined, traceparent: undefined };
+    const call = { side: 'inbound', source, target, instance: context.instance().id, protocol: 'tcp', ...unasked } as const;
+    accessLog.note({ ...call, transport: peer?.caller.transport, code, rule, durationMs: clock.now() - since });
+  }
+  refuse(context, connection, { reason: code, message, rule });
+}
+
+function nameOf(caller: Caller): string {
+  return caller.transport === 'mtls' ? caller.source : 'a caller without an identity';
+}

@@ -1,0 +1,78 @@
+// Forwards an admitted connection to the app.
+// Guarantees: for http services, and grpc services that ask for it, requests are parsed and `x-photoncloud-peer` names the caller
+// (http.ts); other traffic passes unchanged. Each caller stays within its limits.
+import type { Socket } from 'node:net';
+import { asPhotonError } from '#model/errors.ts';
+import { Goaway } from '#mesh-agent/http2/goaway.ts';
+import { CallFailure } from '#mesh-agent/io/call-failure.ts';
+import type { Client } from '#mesh-agent/io/clients.ts';
+import { detect, type Spoken } from '#mesh-agent/io/protocol-detect.ts';
+import { resetStream, splice } from '#mesh-agent/io/splice.ts';
+import { openTcp } from '#mesh-agent/outbound/dial.ts';
+import type { Connection, Peer } from './connection.ts';
+import type { PortHandover } from './handover.ts';
+import type { InboundHttp } from './http.ts';
+import type { OpenConnections } from './open-connections.ts';
+import type { PortContext } from './options.ts';
+import { refuseOverLimit } from './refusal.ts';
+
+/** Chooses between parsing and splicing, and splices. */
+export class Forwarder {
+  readonly #context: PortContext;
+  readonly #connections: OpenConnections;
+  readonly #http: InboundHttp;
+  readonly #handover: PortHandover;
+
+  constructor(context: PortContext, connections: OpenConnections, http: InboundHttp, handover: PortHandover) {
+    this.#context = context;
+    this.#connections = connections;
+    this.#http = http;
+    this.#handover = handover;
+  }
+
+  /** `protocol`: what the first bytes showed; undefined inside TLS. Resolves when the parser has the connection, or the splice has ended. */
+  async forward(connection: Connection, peer: Peer, protocol: Spoken | undefined): Promise<void> {
+    const { clock, limits, metrics, service, sendsPeer } = this.#context;
+    const { stream, tcp } = connection;
+    const client = this.#connections.clientOf(connection);
+    if (!client.connect(tcp)) return refuseOverLimit(this.#context, connection, 'too_many_connections');
+    metrics.inboundConnections.inc({ service, transport: peer.caller.transport });
+    // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
+    if (!sendsPeer() && !peer.deniedBy) return this.#spliceAsCall(connection, peer, client);
+    const detected = protocol ?? (await detect(clock, stream, limits.requestHeadMs));
+    if (detected === 'closed' || detected === 'silent') tcp.destroy();
+    else this.#http.take(stream, detected);
+    this.#handover.noteParsed();
+  }
+
+  async #spliceAsCall(connection: Connection, peer: Peer, client: Client): Promise<void> {
+    try {
+      await client.call(() => this.#splice(connection, peer, client));
+    } catch (thrown) {
+      if (!(thrown instanceof CallFailure)) throw thrown;
+      refuseOverLimit(this.#context, connection, 'overloaded');
+    }
+  }
+
+  async #splice(connection: Connection, peer: Peer, { backlog }: Client): Promise<void> {
+    const { stream, remote } = connection;
+    const { clock, instance, limits, metrics, service, log } = this.#context;
+    let app: Socket;
+    try {
+      app = await openTcp(clock, instance().app, limits.appConnectMs);
+    } catch (thrown) {
+      metrics.refusals.inc({ service, reason: 'app_unreachable' });
+      log.warn({ err: asPhotonError(thrown), instance: instance().id, remote }, 'could not reach the app');
+      resetStream(stream);
+      return;
+    }
+    const { idleMs, halfClosedIdleMs } = limits;
+    const options = { idleMs, halfClosedIdleMs, backlog, clock, ...(instance().protocol === 'grpc' && { goaway: new Goaway() }) };
+    const { forth, back } = await splice(stream, app, options, (joined) => {
+      connection.splice(peer, joined);
+      this.#handover.noteSpliced(joined);
+    });
+    metrics.bytes.inc({ service, side: 'inbound', direction: 'forth' }, forth);
+    metrics.bytes.inc({ service, side: 'inbound', direction: 'back' }, back);
+  }
+}

@@ -1,0 +1,50 @@
+// The inputs of a mesh port, which its modules share.
+import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { AccessDecision } from '#plan/security/access-policy.ts';
+import type { Caller, PolicyRule } from '#plan/security/mtls-policy.ts';
+import type { Refusals } from '#plan/security/refusal-counts.ts';
+import type { InstanceConfig } from '#mesh-agent/config/config.ts';
+import type { Identity } from '#mesh-agent/config/identity.ts';
+import type { Clients } from '#mesh-agent/io/clients.ts';
+import type { Limits } from '#mesh-agent/io/limits.ts';
+import type { AccessLog } from '#mesh-agent/telemetry/access-log.ts';
+import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
+import type { RecentCalls } from '#mesh-agent/telemetry/recent-calls.ts';
+
+/** Whether a connection is admitted, whether its caller may call the service, and by which rules. */
+export interface PolicyResult {
+  admitted: boolean;
+  rule: PolicyRule;
+  access: AccessDecision;
+}
+
+/** What a mesh port gets from its service. */
+export interface InboundOptions {
+  service: string;
+  /** The service with its port, as callers name it. */
+  called: string;
+  /** Whether requests are parsed, so that the app gets the caller's identity. */
+  sendsPeer: () => boolean;
+  clusterId: string;
+  instance: InstanceConfig;
+  identity: Identity | undefined;
+  check: (caller: Caller) => PolicyResult;
+  revoked: () => ReadonlySet<string>;
+  /** Whether the service has another instance that accepts calls. */
+  hasOther: () => boolean;
+  clock: Clock;
+  random: Random;
+  clients: Clients;
+  limits: Limits;
+  log: Log;
+  metrics: MeshMetrics;
+  refusals: Refusals;
+  recentCalls: RecentCalls;
+  accessLog: AccessLog;
+}
+
+/** The options as the modules of a port see them. */
+export interface PortContext extends Omit<InboundOptions, 'instance' | 'identity'> {
+  /** The current configuration, which changes while connections are open. */
+  instance: () => InstanceConfig;
+}

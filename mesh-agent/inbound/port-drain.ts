@@ -1,0 +1,109 @@
+// The drain of a mesh port, and its states:
+//
+//   none ─begin→ quiet ─noteCall→ called ─timer→ quiet ─timer→ over
+//   any state ─cancel→ none
+//
+// Guarantees: a draining instance first keeps its connections, as a caller may be sending on an apparently idle one, and callers close
+// idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes idle connections: over HTTP at once,
+// over tcp one after another (drain.ts).
+import { contain } from '#platform/exceptions.ts';
+import type { Timer } from '#platform/ports.ts';
+import { drained } from '#mesh-agent/io/listen.ts';
+import { resetStream } from '#mesh-agent/io/splice.ts';
+import { Drain } from './drain.ts';
+import type { InboundHttp } from './http.ts';
+import type { ListeningPort } from './listening-port.ts';
+import type { OpenConnections } from './open-connections.ts';
+import type { PortContext } from './options.ts';
+
+type DrainState =
+  | { is: 'none' }
+  /** No caller was admitted since the timer started. */
+  | { is: 'quiet'; timer: Timer }
+  /** A caller that still connects does not know of the drain, as its store is unreachable. A refusal would leave it without an instance. */
+  | { is: 'called'; timer: Timer }
+  /** The port has stopped listening. */
+  | { is: 'over' };
+
+/** Ends the connections of a port without failing a call. */
+export class PortDrain {
+  readonly #context: PortContext;
+  readonly #port: ListeningPort;
+  readonly #connections: OpenConnections;
+  readonly #http: InboundHttp;
+  readonly #spliced: Drain;
+  #state: DrainState = { is: 'none' };
+
+  constructor(context: PortContext, port: ListeningPort, connections: OpenConnections, http: InboundHttp) {
+    this.#context = context;
+    this.#port = port;
+    this.#connections = connections;
+    this.#http = http;
+    const { instance, hasOther, limits, clock } = context;
+    this.#spliced = new Drain({
+      open: () => connections.spliced(),
+      leftMs: () => {
+        const resetAt = port.state.is === 'handed_over' ? port.state.resetAt : undefined;
+        const ends = [instance().drainUntil, resetAt].filter((at) => at !== undefined);
+        return ends.length === 0 ? undefined : Math.min(...ends) - clock.now();
+      },
+      // While this port still accepts, a caller that reconnects may reach it again.
+      hasOther: () => !port.listening && ((port.state.is === 'handed_over' && !instance().draining) || hasOther()),
+      idleMs: limits.drainIdleMs,
+      clock,
+    });
+  }
+
+  /** Does nothing if the drain has begun. */
+  begin(): void {
+    if (this.#state.is !== 'none') return;
+    this.closeSplicedInTurn();
+    this.#http.leaveOutdated(this.#context.limits.drainOpenMs / 2);
+    this.#waitForQuiet();
+  }
+
+  /** The instance does not drain. After a handover, idle connections still close. */
+  cancel(): void {
+    if ('timer' in this.#state) this.#state.timer.cancel();
+    this.#state = { is: 'none' };
+    if (this.#port.state.is !== 'handed_over') this.#spliced.stop();
+  }
+
+  /** A caller was admitted. */
+  noteCall(): void {
+    if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
+  }
+
+  /** Spreads the end of idle connections whose bytes pass unchanged over the time that the drain or the handover has left. */
+  closeSplicedInTurn(): void {
+    this.#spliced.start();
+  }
+
+  /** Stops accepting at once, lets open connections finish for up to drainMs, then resets them. */
+  async finish(drainMs: number): Promise<void> {
+    await drained(this.#context.clock, this.#stopAccepting(), drainMs, {
+      closeIdle: () => this.#http.closeIdle(),
+      abort: () => {
+        for (const { stream } of this.#connections.all) resetStream(stream);
+      },
+    });
+    this.#spliced.stop();
+  }
+
+  #waitForQuiet(): void {
+    const { clock, limits } = this.#context;
+    const stop = (): void => void this.#stopAccepting();
+    const check = (): void => (this.#state.is === 'called' ? this.#waitForQuiet() : stop());
+    this.#state = { is: 'quiet', timer: clock.after(limits.drainOpenMs, contain('drain', { destroy: stop }, check)) };
+  }
+
+  #stopAccepting(): Promise<void> {
+    if ('timer' in this.#state) {
+      this.#state.timer.cancel();
+      this.#state = { is: 'over' };
+    }
+    const closed = this.#port.stopAccepting();
+    this.#http.closeIdle();
+    return closed;
+  }
+}

@@ -118,10 +118,11 @@ export function parseLogsPath(
     ...(tail !== undefined && { tail: Number(tail) }),
     ...(grep !== undefined && { grep }),
   };
-  return { service, instanceId, query, problem: problemOf(query) };
+  return { service, instanceId, query, problem: invalidParameterOf(query) };
 }
 
-function problemOf({ after, sinceMs = 0, tail = 0 }: LogQuery): string | undefined {
+/** The name of the first invalid parameter of a query; undefined if there is none. */
+export function invalidParameterOf({ after, sinceMs = 0, tail = 0 }: LogQuery): string | undefined {
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';
   return Number.isSafeInteger(tail) && tail >= 0 && tail <= mostTail ? undefined : 'tail';

@@ -1,8 +1,9 @@
 // The context of every verb: the store, the cluster, and the output.
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
+import type { WebSocket } from 'ws';
 import type { Clock, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { OpContext } from '#ops/context.ts';
+import type { AgentsContext } from '#ops/agents/context.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { explainDeniedWrite } from '#ops/records/write-access.ts';
 
@@ -29,7 +30,7 @@ export interface StoreContext {
   clock: Clock;
 }
 
-export interface Context extends StoreContext, OpContext {
+export interface Context extends StoreContext, AgentsContext<WebSocket> {
   /** The same context over another connection. The caller must close its `audit` and `store`. */
   over: (connection: StoreOptions) => Context;
   /** The current configuration file, or the default path if there is none. */

@@ -11,10 +11,8 @@ import { version } from '#platform/version.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
-import { mostTail } from '#api/agent-protocol.ts';
 import { topics } from '#plan/doctor/doctor.ts';
 import { exposure } from '#plan/store/store-tls.ts';
-import { type Subject, subjects } from '#plan/usage/rows.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
@@ -26,7 +24,7 @@ import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSe
 import { addStoreVerbs, explainDenied } from './commands/store/index.ts';
 import { type Action, about, collect, composeOptions, idOf, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
 import { apply, diff } from './commands/apply.ts';
-import { addDebug, type Streams } from './commands/debug/index.ts';
+import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import type { ComposeOptions } from './commands/compose.ts';
 import { addCompletionVerbs } from './commands/completion/index.ts';
 import { remove } from './commands/delete.ts';
@@ -41,17 +39,16 @@ import { jobLogs } from './commands/job/logs.ts';
 import { explainLive, meshConnections, meshEndpoints, type MeshOptions, meshPolicies } from './commands/mesh.ts';
 import { explainPolicy, suggest } from './commands/policy.ts';
 import { put } from './commands/put.ts';
-import { logs } from './commands/logs/index.ts';
-import { portForward } from './commands/port-forward/index.ts';
+import { addLogsCommand } from './commands/logs/index.ts';
+import { addPortForwardCommand } from './commands/port-forward/index.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
 import type { Command as TypedCommand } from '@commander-js/extra-typings';
 import { addStackVerbs } from './commands/stack/index.ts';
 import { status } from './commands/status.ts';
-import { top } from './commands/top/index.ts';
-import { addVolumeVerbs } from './commands/volume/index.ts';
+import { addTopCommand } from './commands/top/index.ts';
+import { addVolumeCommands } from './commands/volume.ts';
 import { watch } from './commands/watch.ts';
 import { why } from './commands/why.ts';
-import { parseDuration } from '#model/duration.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
@@ -103,6 +100,13 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
   return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf(settings, env));
 }
 
+async function openAgents({ clock, connection, store }: StoreContext, clusterId: string, user: string): ReturnType<Context['openAgents']> {
+  const { ClusterAgents } = await import('#api/cluster-agents.ts');
+  const [certPem, keyPem] = [connection.certFile, connection.keyFile].map((file) => file && readFileSync(file, 'utf8'));
+  const certificate = certPem && keyPem ? { certPem, keyPem } : undefined;
+  return ClusterAgents.open({ store, clock, random: systemRandom, clusterId, user, certificate });
+}
+
 type Open = typeof openContext;
 
 async function openContext(flags: GlobalFlags, { env, terminal, operator, signal }: Host, own?: ClusterSection): Promise<Context> {
@@ -112,13 +116,15 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   const over = (options: StoreOptions): Context => {
     const opened = open(options);
     const chain = { store: opened.store, clusterId, clock: systemClock, name: `ctl ${operator}` };
+    const user = storeUserOf(settings) ?? operator;
     return {
       ...opened,
       clusterId,
       over,
       configFile: configFileFor(flags, env),
       random: systemRandom,
-      operator: storeUserOf(settings) ?? operator,
+      operator: user,
+      openAgents: () => openAgents(opened, clusterId, user),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
@@ -203,11 +209,11 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const { args, become } = host;
   addNodeVerbs(program, run, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addAuditVerbs(program, run);
-  addLogs(program, run);
-  addPortForward(program, run);
-  addTop(program, run);
-  addVolumeVerbs(program, run);
-  addDebug(program, run, host);
+  addLogsCommand(program as unknown as TypedCommand, action);
+  addPortForwardCommand(program as unknown as TypedCommand, action);
+  addTopCommand(program as unknown as TypedCommand, action);
+  addVolumeCommands(program as unknown as TypedCommand, action);
+  addDebugCommand(program as unknown as TypedCommand, action, host);
   addJobVerbs(program, run);
   addCertVerbs(program, run, host.env);
   addClusterVerbs(program, run, host.env);
@@ -325,53 +331,6 @@ function addManifestVerbs(program: Command, run: Run, { stdin }: Host): void {
 function wholeNumber(value: string): number {
   if (!/^[0-9]{1,4}$/.test(value)) throw new InvalidArgumentError('Expected the number of a task, from 0.');
   return Number(value);
-}
-
-function lineCount(value: string): number {
-  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail) throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
-  return Number(value);
-}
-
-function addLogs(program: Command, run: Run): void {
-  program
-    .command('logs <subject...>')
-    .description(
-      'print the output of SERVICE, INSTANCE, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
-    )
-    .option('-f, --follow', 'also print new output, also of new instances, until interrupted', false)
-    .option('--since <duration>', 'print only output of this time, such as 10m')
-    .option('--tail <number>', 'print only the last lines of each instance', lineCount)
-    .option('--grep <text>', 'print only lines with this text')
-    .option('--previous', 'print the output of instances of SERVICE that are gone', false)
-    .action(
-      run((context, args, { follow, grep, previous, since, tail }) =>
-        logs(context, args, {
-          follow: follow === true,
-          previous: previous === true,
-          ...(typeof grep === 'string' && { grep }),
-          ...(typeof since === 'string' && { sinceMs: Math.max(0, Math.round(context.clock.now() - parseDuration(since, '--since'))) }),
-          ...(typeof tail === 'number' && { tail }),
-        }),
-      ),
-    );
-}
-
-function addPortForward(program: Command, run: Run): void {
-  program
-    .command('port-forward <service> [ports...]')
-    .description(
-      'reach SERVICE or INSTANCE at ports of this machine, until interrupted: LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL at any free port',
-    )
-    .action(run((context, args) => portForward(context, args)));
-}
-
-function addTop(program: Command, run: Run): void {
-  program
-    .command('top')
-    .description('show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first')
-    .addArgument(new Argument('[subject]', 'what to list').choices(subjects).default('services'))
-    .option('--watch', 'draw the table again every two seconds, until interrupted', false)
-    .action(run((context, [subject], { watch }) => top(context, subject as Subject, watch === true)));
 }
 
 function addJobVerbs(program: Command, run: Run): void {

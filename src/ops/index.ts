@@ -18,3 +18,10 @@ export { waitGone, waitServices } from './wait/services.ts';
 // Policies and audit
 
 // Through agents
+export { findDebugInstance } from './agents/debug.ts';
+export { readFailedOutput, readLastOutput } from './agents/logs/last-output.ts';
+export { readLogs } from './agents/logs/read.ts';
+export { findTunnelDestination } from './agents/tunnels.ts';
+export { listUsage, watchUsage } from './agents/usage.ts';
+export { deleteVolume } from './agents/volumes/delete.ts';
+export { listVolumes, showVolume } from './agents/volumes/read.ts';

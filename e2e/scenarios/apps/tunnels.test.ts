@@ -21,6 +21,8 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { type AgentRequest, type AgentServer, openChannel, readItems, requestUpgrade } from '#api/agent-client.ts';
 import { relayPath, usagePath } from '#api/agent-protocol.ts';
+import { tunnelPath } from '#api/tunnel-protocol.ts';
+import { Tunnels } from '#ops/agents/tunnels.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { localInstancesOf } from '#plan/node/local-instances.ts';
@@ -185,17 +187,17 @@ async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'
     signal,
   });
   let errors = '';
-  const forwarder = new Forwarder({
-    context: {
-      clusterId: 'demo',
-      signal: new AbortController().signal,
-      terminal: { out: () => undefined, err: (text) => void (errors += text), interactive: false, colour: false, columns: 80, rows: 24 },
+  const tunnels = new Tunnels({
+    clusterId: 'demo',
+    agents: {
+      openTunnel: (node, asked, signal) => openChannel(request(node, tunnelPath(asked), signal)),
+      checkTunnel: async (node, asked, signal) => void (await readItems(request(node, tunnelPath(asked), signal)).next()),
     },
-    agents: { channel: (...asked) => openChannel(request(...asked)), read: (...asked) => readItems(request(...asked)) },
     mirror,
     destination: { service },
   });
-  await forwarder.check(undefined);
+  await tunnels.check(undefined, new AbortController().signal);
+  const forwarder = new Forwarder(tunnels, (text) => void (errors += text));
   const port = await forwarder.listen(0, undefined);
   return { port, errors: () => errors, close: () => forwarder.close() };
 }

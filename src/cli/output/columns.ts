@@ -16,6 +16,7 @@ import type * as t from '#model/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
+import { bytesText } from '#model/bytes.ts';
 import { age } from '#model/duration.ts';
 import { type Found, idsOfFound, kindOfFound } from '#ops/records/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';
@@ -92,15 +93,6 @@ export function labelsText(labels: t.Labels | undefined): string {
   return Object.entries(labels ?? {})
     .map(([name, value]) => `${name}=${value}`)
     .join(',');
-}
-
-export function bytesText(bytes: number | undefined): string {
-  if (bytes === undefined) return '';
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-  let at = 0;
-  let value = bytes;
-  for (; value >= 1024 && at < units.length - 1; at++) value /= 1024;
-  return `${Number.isInteger(value) ? value : value.toFixed(1)} ${units[at]}`;
 }
 
 export function readyCell(service: t.Service, status: t.ServiceStatus | undefined): Cell {

@@ -1,5 +1,6 @@
 // A Context with a simulated store, for tests of commands.
 import { Readable, Writable } from 'node:stream';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { opContext, type TestOpContext } from '#ops/testing/context.ts';
 import type { Context } from '#cli/context.ts';
 import { execute } from '#cli/program.ts';
@@ -20,6 +21,7 @@ export function testContext(options: Partial<Context> = {}): TestContext {
     over: () => {
       throw new Error('a simulated store has no other connection');
     },
+    openAgents: new MemoryAgents().openAgents,
     configFile: '/nowhere/config.toml',
     output: 'table',
     terminal: {

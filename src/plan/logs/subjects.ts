@@ -18,3 +18,8 @@ export function isSelected(subject: LogSubject, { instance_id: id, job, service 
   };
   return names[subject.kind].includes(name);
 }
+
+/** Whether the last output of this instance may explain a failure. */
+export function hasFailed({ reason, state }: ServiceInstance): boolean {
+  return reason !== undefined && state !== 'ready';
+}

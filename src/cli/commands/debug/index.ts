@@ -2,17 +2,14 @@
 // Guarantees: ends with the exit code of the command. Without a terminal here, input and output pass unchanged.
 import { once } from 'node:events';
 import type { Duplex, Readable, Writable } from 'node:stream';
-import type { Command } from 'commander';
+import type { Command } from '@commander-js/extra-typings';
 import { createWebSocketStream, type WebSocket } from 'ws';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import type { ServiceInstance } from '#model/generated.ts';
-import { debugPath, type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
-import { Agents } from '#cli/agents.ts';
-import type { Run } from '#cli/command.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
+import { findDebugInstance, withDebugChannel } from '#ops/agents/debug.ts';
+import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { parseIds } from '#ops/records/kinds.ts';
 import type { Environment } from '#cli/options.ts';
-import { findRecords } from '#ops/records/read.ts';
 
 /** The program's own input and output, for a command that a person uses like a local one. */
 export interface Streams {
@@ -23,15 +20,15 @@ export interface Streams {
   setRaw?: (isRaw: boolean) => void;
 }
 
-export function addDebug(program: Command, run: Run, { env, streams }: { env: Environment; streams: Streams }): void {
+export function addDebugCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
   program
     .command('debug <instance> [command...]')
     .description('open a shell beside a running INSTANCE, or run COMMAND there: debug web-0-3ad1f0 -- ls /proc/1/root')
     .showHelpAfterError('(if COMMAND has options, write -- before it: photoncloud-ctl debug INSTANCE -- ls -l)')
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
     .action(
-      run((context, [instance = '', ...command], { image }) => {
-        const request = { ...(command.length > 0 && { command }), ...(typeof image === 'string' && { image }) };
+      action((context, instance, command, { image }) => {
+        const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
         const isTerminal = streams.stdin.isTTY === true && streams.stdout.isTTY === true;
         const terminal = { ...sizeOf(streams), type: env['TERM'] || 'xterm' };
         return debug(context, instance, { ...request, ...(isTerminal && { terminal }) }, streams);
@@ -39,33 +36,12 @@ export function addDebug(program: Command, run: Run, { env, streams }: { env: En
     );
 }
 
-async function debug(context: Context, name: string, request: DebugRequest, streams: Streams): Promise<number> {
-  const { signal } = context;
-  const { instance_id: id, node_id: node, service } = await findInstance(context, name);
-  const agents = await Agents.open(context);
-  try {
-    const channel = await agents.channel(node, debugPath(service, id), signal).catch((thrown: unknown) => {
-      const { code, message } = asPhotonError(thrown);
-      throw code === 'not_found' ? new PhotonError(code, message, { next: `To see why: photoncloud-ctl why ${id}` }) : thrown;
-    });
-    const code = await converse(channel, request, streams);
-    if (code !== undefined) return code;
-    if (signal.aborted) return exitCodes.interrupted;
-    throw new PhotonError('api_unreachable', `the connection to ${node} ended, and with it the command`);
-  } finally {
-    await agents.close();
-  }
-}
-
-/** A service with a single instance is enough. */
-async function findInstance(context: Context, name: string): Promise<ServiceInstance> {
-  const { found } = await findRecords(context, 'instance', parseIds('instance', name));
-  const records = found.flatMap((one) => (one.ok && one.kind === 'instance' ? [one.entry.record] : []));
-  const [first] = records;
-  if (first && records.length === 1) return first;
-  throw new PhotonError('invalid_argument', `${name} has ${records.length} instances`, {
-    expected: `one of ${records.map(({ instance_id: id }) => id).join(', ')}`,
-  });
+async function debug(context: Context, subject: string, request: DebugRequest, streams: Streams): Promise<number> {
+  const instance = await findDebugInstance(context, { subject });
+  const code = await withDebugChannel(context, instance, (channel) => converse(channel, request, streams));
+  if (code !== undefined) return code;
+  if (context.signal.aborted) return exitCodes.interrupted;
+  throw new PhotonError('api_unreachable', `the connection to ${instance.node_id} ended, and with it the command`);
 }
 
 /** Returns the exit code; undefined if the connection ended before. */

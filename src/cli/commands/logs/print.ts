@@ -1,88 +1,50 @@
-// Prints the output of several instances, merged by time.
-// Guarantees: output of an app can neither move the cursor nor change the terminal: only its colours are kept. A source is not read further
-// until its last line is printed, so that memory is limited.
+// Prints the output of instances.
+// Guarantees: output of an app can neither move the cursor nor change the terminal: only its colours are kept.
 import { styleText } from 'node:util';
-import { parseTimestamp } from '#model/time.ts';
-import { type LogItem, ownPrograms } from '#api/agent-protocol.ts';
-import { type LogSource, nextSource } from '#plan/logs/order.ts';
+import { ownPrograms } from '#api/agent-protocol.ts';
+import type { PlacedInstance } from '#ops/agents/context.ts';
+import type { LogEvent, OutputEvent } from '#ops/agents/logs/merger.ts';
 import type { Context } from '#cli/context.ts';
-import { renderData, visibleInQuotes } from '#cli/output/result.ts';
+import { printEvent } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
-import type { LogOrigin } from '#cli/agents.ts';
+import { printStoreEvent } from '#cli/output/wait.ts';
 
 const colours = ['cyan', 'yellow', 'green', 'magenta', 'blue', 'greenBright', 'cyanBright', 'magentaBright'] as const;
-type Shown = Exclude<LogItem, { live: true }>;
 
-interface Source extends LogSource {
-  instance: LogOrigin;
-  /** Its next line, and what to call when it is printed. */
-  next: { item: Shown; printed: () => void } | undefined;
-  /** Time of its last line: for marks without a time. */
-  lastMs: number;
-}
-
+/** Prints output on stdout, after the name of its instance if several are merged, and problems on stderr. */
 export class LogPrinter {
   readonly #context: Context;
-  readonly #hasPrefix: boolean;
-  readonly #sources = new Set<Source>();
   readonly #colours = new Map<string, (typeof colours)[number]>();
+  #hasPrefix = false;
   #width = 0;
 
-  constructor(context: Context, hasPrefix: boolean) {
+  constructor(context: Context) {
     this.#context = context;
-    this.#hasPrefix = hasPrefix;
   }
 
-  /** Lines of other instances wait for the first line of this one, until it is live or closed. */
-  open(instance: LogOrigin): { put: (item: LogItem) => Promise<void>; live: () => void; close: () => void } {
-    const source: Source = { instance, next: undefined, nextMs: undefined, lastMs: 0, isLive: false };
-    this.#sources.add(source);
-    this.#width = Math.max(this.#width, nameOf(instance).length);
-    const live = (): void => {
-      source.isLive = true;
-      this.#print();
-    };
-    const put = (item: LogItem): Promise<void> =>
-      new Promise((printed) => {
-        if ('live' in item) {
-          live();
-          return printed();
-        }
-        if ('time' in item) source.lastMs = parseTimestamp(item.time) ?? 0;
-        source.next = { item, printed };
-        source.nextMs = source.lastMs;
-        this.#print();
-      });
-    const close = (): void => {
-      this.#sources.delete(source);
-      this.#print();
-    };
-    return { put, live, close };
-  }
-
-  #print(): void {
-    for (let source = nextSource(this.#sources); source?.next; source = nextSource(this.#sources)) {
-      const { item, printed } = source.next;
-      source.next = source.nextMs = undefined;
-      this.#context.terminal.out(this.#textOf(source.instance, item));
-      printed();
+  print(event: LogEvent): void {
+    const context = this.#context;
+    switch (event.type) {
+      case 'line':
+      case 'dropped':
+        return printEvent(context, event, () => context.terminal.out(this.#textOf(event)));
+      case 'instance':
+        this.#hasPrefix = event.merged;
+        this.#width = Math.max(this.#width, nameOf(event).length);
+        return;
+      case 'store':
+        return printStoreEvent(context, event);
+      default:
+        return context.terminal.err(`${event.message}\n`);
     }
   }
 
-  #textOf(instance: LogOrigin, item: Shown): string {
-    const { instance_id, node_id, service } = instance;
+  #textOf(event: OutputEvent): string {
     const { output, terminal } = this.#context;
-    if (output === 'json' || output === 'yaml') {
-      const { at: _at, ...rest } = 'text' in item ? item : { ...item, at: '' };
-      const data = { service, instance_id, node_id, ...rest };
-      return output === 'json' ? visibleInQuotes(`${JSON.stringify(data)}\n`) : `---\n${renderData('yaml', data)}`;
-    }
-    const text =
-      'text' in item
-        ? `${safe(item.text, terminal.colour)}${item.cut ? ' … (the rest of this line is missing)' : ''}`
-        : '… (lines are missing here)';
-    const time = output === 'wide' && 'time' in item ? `${item.time} ` : '';
-    return `${this.#prefix(nameOf(instance))}${time}${text}\n`;
+    const prefix = this.#prefix(nameOf(event));
+    if (event.type === 'dropped') return `${prefix}… (lines are missing here)\n`;
+    const time = output === 'wide' ? `${event.time} ` : '';
+    return `${prefix}${time}${safe(event.text, terminal.colour)}${event.cut ? ' … (the rest of this line is missing)' : ''}\n`;
   }
 
   #prefix(name: string): string {
@@ -94,7 +56,7 @@ export class LogPrinter {
   }
 }
 
-function nameOf({ instance_id: id, node_id: node, service }: LogOrigin): string {
+function nameOf({ instance_id: id, node_id: node, service }: PlacedInstance): string {
   return service === ownPrograms ? `${node}/${id}` : id;
 }
 

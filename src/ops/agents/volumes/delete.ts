@@ -1,30 +1,43 @@
-// volume delete NAME: deletes a volume with its data, through the agents of its nodes.
+// Deletes a volume with its data, through the agents of its nodes.
 // Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not answer. The volume records change only after
 // the data is gone, so that a repeated command completes an interrupted one.
 import { encodeRecord } from '#model/entry.ts';
-import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Volume } from '#model/generated.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
-import type { Agents } from '#cli/agents.ts';
+import { type Agents, type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
-import type { Context } from '#cli/context.ts';
+import type { OpContext } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
-import { bytesText } from '#cli/output/columns.ts';
-import { renderData } from '#cli/output/result.ts';
+import { bytesText } from '#model/bytes.ts';
+import { checkExists } from '#ops/records/read.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
-export interface DeleteVolumeOptions {
-  force: boolean;
+export interface DeleteVolumeInput {
+  name: string;
+  /** Only on this node. */
   node?: string | undefined;
+  /** Confirms that the data is deleted for good. Without it, the error says how much data that is. */
+  force?: boolean | undefined;
 }
 
-export async function deleteVolume(
-  context: Context,
-  agents: Pick<Agents, 'deleteVolume' | 'volumes'>,
-  name: string,
-  { force, node }: DeleteVolumeOptions,
-): Promise<number> {
+export interface DeletedVolume {
+  volume: string;
+  node_id: string;
+  action: 'deleted';
+}
+
+/**
+ * Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted; `conflict` if a container uses the volume
+ * or a record has changed meanwhile; and the errors of `Agents`.
+ */
+export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
+  await checkExists(context);
+  return withAgents(context, (agents) => deleteThrough(context, agents, input));
+}
+
+async function deleteThrough(context: OpContext, agents: Agents, { force, name, node }: DeleteVolumeInput): Promise<DeletedVolume[]> {
   const found = await readVolumes(context, agents);
   const named = rowsNamed(found, name);
   const rows = named.filter((row) => node === undefined || row.node_id === node);
@@ -33,7 +46,7 @@ export async function deleteVolume(
   const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));
   for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
   for (const row of rows) refuse(row, found);
-  if (!force) {
+  if (force !== true) {
     const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
     const only = node === undefined ? '' : ` --node ${node}`;
     throw new PhotonError('unsupported', `this deletes ${what} for good`, {
@@ -45,16 +58,7 @@ export async function deleteVolume(
     await deleteAt(context, agents, row);
     await forget(context, found, row);
   }
-  const { output, terminal } = context;
-  if (output === 'json' || output === 'yaml')
-    terminal.out(
-      renderData(
-        output,
-        rows.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' })),
-      ),
-    );
-  else for (const row of rows) terminal.out(`volume ${name} on ${row.node_id} deleted\n`);
-  return exitCodes.done;
+  return rows.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' }));
 }
 
 function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: string): never {
@@ -96,7 +100,7 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
     stopAt(row, 'PhotonCloud did not create it, so it does not delete it', `Delete it on ${node}: docker volume rm ${volume}`);
 }
 
-async function deleteAt(context: Context, agents: Pick<Agents, 'deleteVolume'>, { node_id: node, volume }: VolumeRow): Promise<void> {
+async function deleteAt(context: OpContext, agents: Agents, { node_id: node, volume }: VolumeRow): Promise<void> {
   await agents.deleteVolume(node, volume, context.signal).catch((thrown: unknown) => {
     // An earlier command, or another program, has deleted it.
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
@@ -104,7 +108,7 @@ async function deleteAt(context: Context, agents: Pick<Agents, 'deleteVolume'>, 
 }
 
 /** Removes the volume from the records of the data on its node. */
-async function forget(context: Context, { tables }: Volumes, { node_id: node, volume }: VolumeRow): Promise<void> {
+async function forget(context: OpContext, { tables }: Volumes, { node_id: node, volume }: VolumeRow): Promise<void> {
   const entries = [...tables.volumes.values()].flatMap((row) => [...row.values()]);
   const concerned = entries.filter(({ record }) => record.node_id === node && record.sources.includes(volume));
   for (const { key, modRevision, record } of concerned) {

@@ -1,32 +1,30 @@
 // Reads the output of all selected instances at the same time.
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
-import { systemClock } from '#platform/time/clock.ts';
+import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { parseEntry } from '#model/entry.ts';
-import { asPhotonError, type ErrorCode, exitCodes } from '#model/errors.ts';
+import { asPhotonError, type ErrorCode } from '#model/errors.ts';
 import type { JobRun } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { type LogQuery, logsPath } from '#api/agent-protocol.ts';
+import { type Agents, type PlacedInstance, whenAborted } from '#ops/agents/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
 import type { Mirror } from '#store/mirror.ts';
-import type { Context } from '#cli/context.ts';
-import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/records/read.ts';
-import type { Agents, LogOrigin } from '#cli/agents.ts';
-import { LogPrinter } from './print.ts';
-
-export interface LogsOptions extends Pick<LogQuery, 'follow' | 'grep' | 'sinceMs' | 'tail'> {
-  /** Instances that are gone, instead of those that exist. */
-  previous: boolean;
-}
+import { findGone } from './gone.ts';
+import type { LogMerger, MergerInput } from './merger.ts';
 
 export interface ReaderOptions {
-  context: Context;
+  /** Its signal ends the reading. */
+  context: OpContext;
   agents: Agents;
   /** Has the instances of all subjects. */
   mirror: Mirror;
-  options: LogsOptions;
+  merger: LogMerger;
   subjects: readonly LogSubject[];
-  signal: AbortSignal;
+  query: LogQuery;
+  /** Instances that are gone, instead of those that exist. */
+  previous: boolean;
 }
 
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
@@ -36,27 +34,27 @@ const againMs = 1000;
 const mostSilentMs = 10_000;
 /** How long to ask for the last lines of an instance whose record is deleted. */
 const patienceMs = 60_000;
-/** Errors that may end by themselves. After a pause of this command, agents no longer know its certificate for a moment. */
+/** Errors that may end by themselves. After a pause of this process, agents no longer know its certificate for a moment. */
 const temporary: ReadonlySet<ErrorCode> = new Set(['api_unreachable', 'api_denied', 'store_timeout', 'store_unreachable']);
 
+/** Finds the instances of the subjects, and puts their output into the merger. */
 export class LogReader {
   readonly #options: ReaderOptions;
-  readonly #printer: LogPrinter;
+  readonly #isMerged: boolean;
   readonly #reading = new Map<string, Promise<void>>();
   #failed = false;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
     const [subject, ...others] = options.subjects;
-    const isOne = others.length === 0 && (subject?.kind === 'any' || subject?.kind === 'instance');
-    this.#printer = new LogPrinter(options.context, !isOne);
+    this.#isMerged = others.length > 0 || !(subject?.kind === 'any' || subject?.kind === 'instance');
   }
 
-  async run(): Promise<number> {
-    const { context, mirror, options, signal, subjects } = this.#options;
-    const { previous, ...query } = options;
+  /** Resolves at the end of all output, or when the signal fires, with whether every instance could be read. */
+  async run(): Promise<boolean> {
+    const { context, merger, mirror, previous, query, subjects } = this.#options;
     const found = (await Promise.all(subjects.map((subject) => this.#find(subject)))).flat();
-    if (found.length === 0) context.terminal.err(`no output: ${previous ? noneGone : noInstances}\n`);
+    if (found.length === 0) merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : noInstances}` });
     for (const one of found) this.#begin(one, query);
     // What a new instance has written before is new too.
     const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
@@ -64,11 +62,11 @@ export class LogReader {
       for (const subject of subjects) for (const one of this.#current(subject)) this.#begin(one, rest);
     };
     const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
-    const stopped = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+    const stopped = whenAborted(context.signal);
     const isEndless = changes && subjects.some(({ kind }) => kind === 'service');
     await Promise.race([stopped, isEndless ? stopped : this.#ended()]);
     changes?.cancel();
-    return this.#failed ? exitCodes.failed : exitCodes.done;
+    return !this.#failed;
   }
 
   async #ended(): Promise<void> {
@@ -78,7 +76,7 @@ export class LogReader {
     }
   }
 
-  #current(subject: LogSubject): LogOrigin[] {
+  #current(subject: LogSubject): PlacedInstance[] {
     const { context, mirror } = this.#options;
     return [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => {
       const parsed = parseEntry(context.clusterId, kv);
@@ -87,16 +85,18 @@ export class LogReader {
   }
 
   /** Instances that are gone are only asked for if the subject names them. */
-  async #find(subject: LogSubject): Promise<LogOrigin[]> {
-    const { agents, context, mirror, options, signal } = this.#options;
+  async #find(subject: LogSubject): Promise<PlacedInstance[]> {
+    const { agents, context, merger, mirror, previous } = this.#options;
+    const { signal } = context;
     if (subject.kind === 'node') {
       await findRecords(context, 'node', [subject.name]);
-      return agents.programs(subject.name, signal);
+      return (await agents.goneInstances(subject.name, ownPrograms, signal)).map((one) => ({ ...one, node_id: subject.name }));
     }
-    const current = options.previous ? [] : this.#current(subject);
+    const current = previous ? [] : this.#current(subject);
     if (subject.kind === 'job-run') return [...current, ...(await this.#tasksOf(subject.service, subject.run))];
-    if (current.length > 0 || (subject.kind === 'service' && !options.previous)) return current;
-    const gone = await agents.gone(subject.name, signal);
+    if (current.length > 0 || (subject.kind === 'service' && !previous)) return current;
+    const { gone, unanswered } = await findGone(context, agents, subject.name);
+    for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
     if (gone.length > 0 || subject.kind === 'service' || signal.aborted) return gone;
     const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
     if (subject.kind === 'instance') throw notFound(context, 'instance', [subject.name], known);
@@ -104,7 +104,7 @@ export class LogReader {
   }
 
   /** The last attempts of a run's tasks, also if they have ended. */
-  async #tasksOf(service: string, run: string): Promise<LogOrigin[]> {
+  async #tasksOf(service: string, run: string): Promise<PlacedInstance[]> {
     const { context } = this.#options;
     const found = await readOne(context, 'job-run', [service, run]);
     if (!found) throw notFound(context, 'job-run', [service, run], await listKind(context, 'job-run'));
@@ -114,38 +114,42 @@ export class LogReader {
     );
   }
 
-  #begin(instance: LogOrigin, query: LogQuery): void {
-    const key = keyOf(this.#options.context.clusterId, 'instance', instance.service, instance.instance_id);
-    const name = `${instance.node_id} ${key}`;
+  #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {
+    const { context, merger } = this.#options;
+    const instance = { service, instance_id, node_id };
+    const key = keyOf(context.clusterId, 'instance', service, instance_id);
+    const name = `${node_id} ${key}`;
     if (this.#reading.has(name)) return;
-    const source = this.#printer.open(instance);
+    merger.report({ type: 'instance', ...instance, merged: this.#isMerged });
+    const source = merger.open(instance);
     const fail = (thrown: unknown): void => {
       this.#failed = true;
-      this.#options.context.terminal.err(`${instance.instance_id}: ${asPhotonError(thrown).explain()}\n`);
+      merger.report({ type: 'failed', ...instance, message: `${instance_id}: ${asPhotonError(thrown).explain()}` });
     };
     this.#reading.set(name, this.#read(instance, key, query, source).catch(fail).finally(source.close));
   }
 
-  async #read(instance: LogOrigin, key: string, first: LogQuery, source: ReturnType<LogPrinter['open']>): Promise<void> {
-    const { agents, context, mirror, signal } = this.#options;
-    const { instance_id: id, node_id: nodeId, service } = instance;
+  async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
+    const { agents, context, merger, mirror } = this.#options;
+    const { clock, signal } = context;
     let query = first;
     let silentSinceMs: number | undefined;
     while (!signal.aborted) {
       // Asked first: the last lines are complete only after the record is deleted.
       const isGone = !mirror.get(key);
       let hasMore = false;
-      let inTime = systemClock.deadline(mostSilentMs, source.live);
+      let inTime = clock.deadline(mostSilentMs, source.live);
       try {
-        for await (const items of agents.read(nodeId, logsPath(service, id, query), signal)) {
+        for await (const items of agents.logs(instance, query, signal)) {
           inTime();
           for (const item of items) {
             await source.put(item);
+            if (signal.aborted) return;
             if (!('at' in item)) continue;
             hasMore = true;
             query = { follow: query.follow, after: item.at, ...(query.grep !== undefined && { grep: query.grep }) };
           }
-          inTime = systemClock.deadline(mostSilentMs, source.live);
+          inTime = clock.deadline(mostSilentMs, source.live);
         }
         silentSinceMs = undefined;
       } catch (thrown) {
@@ -153,16 +157,17 @@ export class LogReader {
         if (signal.aborted || (code === 'not_found' && !query.follow)) return;
         if (!query.follow || !(temporary.has(code) || code === 'not_found')) throw thrown;
         if (temporary.has(code)) {
-          if (silentSinceMs === undefined) context.terminal.err(`${id}: ${message}; retrying\n`);
-          silentSinceMs ??= context.clock.monotonic();
-          hasMore = context.clock.monotonic() - silentSinceMs < patienceMs;
+          if (silentSinceMs === undefined)
+            merger.report({ type: 'retrying', ...instance, message: `${instance.instance_id}: ${message}; retrying` });
+          silentSinceMs ??= clock.monotonic();
+          hasMore = clock.monotonic() - silentSinceMs < patienceMs;
         }
       } finally {
         inTime();
       }
       if (!query.follow || (isGone && !hasMore)) return;
       source.live();
-      await context.clock.sleep(againMs, signal).catch(() => undefined);
+      await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
 }

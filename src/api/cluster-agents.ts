@@ -1,0 +1,179 @@
+// Finds the agents of nodes through the store, and authenticates to them. Implements the port `Agents` of operations, which describes
+// each request. Guarantees: if a node can't be reached from here, a controller passes the request on.
+import type { WebSocket } from 'ws';
+import { parseEntry } from '#model/entry.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { ServiceInstance } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { trustedRoots } from '#plan/security/ca-record.ts';
+import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from './agent-client.ts';
+import {
+  type GoneInstance,
+  gonePath,
+  type LogItem,
+  type LogQuery,
+  logsPath,
+  relayPath,
+  usagePath,
+  volumePath,
+  volumesPath,
+} from './agent-protocol.ts';
+import { findAgent } from './clients/find-agent.ts';
+import { type ClientIdentity, type ClientOptions, registerClient } from './clients/register.ts';
+import { debugPath } from './debug-protocol.ts';
+import { findRoot } from './find-root.ts';
+import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
+
+export interface ClusterAgentsOptions extends Pick<ClientOptions, 'clock' | 'clusterId' | 'random' | 'store' | 'user'> {
+  /** The person's certificate and key, in PEM. If it is absent or the store does not list it, a temporary one is registered for `user`. */
+  certificate: AgentRequest['own'] | undefined;
+}
+
+type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
+
+const controllerMs = 5000;
+/** Short, so that a controller can still be asked. */
+const usageAnswerMs = 2000;
+/** An engine needs long to delete millions of files. */
+const deletionMs = 150_000;
+
+/** One person's access to the agents of a cluster. The caller must call `close`. */
+export class ClusterAgents {
+  readonly #options: ClusterAgentsOptions;
+  readonly #own: ClientIdentity;
+  /** Nodes that only a controller can reach. */
+  readonly #relayed = new Set<string>();
+
+  private constructor(options: ClusterAgentsOptions, own: ClientIdentity) {
+    this.#options = options;
+    this.#own = own;
+  }
+
+  /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
+  static async open(options: ClusterAgentsOptions): Promise<ClusterAgents> {
+    return new ClusterAgents(options, (await listedIdentity(options)) ?? (await register(options)));
+  }
+
+  logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
+    return this.#ask(nodeId, logsPath(service, id, query), signal, readItems);
+  }
+
+  async goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]> {
+    const found: GoneInstance[] = [];
+    for await (const some of this.#ask(nodeId, gonePath(name), signal, readGone)) found.push(...some);
+    return found;
+  }
+
+  async usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad> {
+    const asked = this.#ask(nodeId, usagePath, signal, (request) => readUsage({ ...request, answerMs: usageAnswerMs }));
+    let load: NodeLoad | undefined;
+    for await (const part of asked) load = part;
+    if (!load) throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
+    return load;
+  }
+
+  async volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]> {
+    const found: NodeVolume[] = [];
+    const ask = (request: AgentRequest) => readVolumes({ ...request, answerMs: usageAnswerMs });
+    for await (const some of this.#ask(nodeId, volumesPath, signal, ask)) found.push(...some);
+    return found;
+  }
+
+  async deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void> {
+    const ask = (request: AgentRequest) => readVolumes({ ...request, method: 'DELETE', answerMs: deletionMs });
+    for await (const _ of this.#ask(nodeId, volumePath(name), signal, ask));
+  }
+
+  async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {
+    for await (const _ of this.#ask(nodeId, tunnelPath(request), signal, readItems)) return;
+  }
+
+  openTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<WebSocket> {
+    return this.#channel(nodeId, tunnelPath(request), signal);
+  }
+
+  openDebug({ instance_id: id, node_id: nodeId, service }: Instance, signal: AbortSignal): Promise<WebSocket> {
+    return this.#channel(nodeId, debugPath(service, id), signal);
+  }
+
+  close(): Promise<void> {
+    return this.#own.close();
+  }
+
+  async #channel(nodeId: string, path: string, signal: AbortSignal): Promise<WebSocket> {
+    const opened = this.#ask(nodeId, path, signal, async function* (request) {
+      yield await openChannel(request);
+    });
+    return (await opened.next()).value as WebSocket;
+  }
+
+  /** Asks the agent itself, or a controller if the agent can't be reached from here. */
+  async *#ask<T>(nodeId: string, path: string, signal: AbortSignal, read: (request: AgentRequest) => AsyncGenerator<T>): AsyncGenerator<T> {
+    const { clock, clusterId, store } = this.#options;
+    const own = this.#own;
+    if (!this.#relayed.has(nodeId)) {
+      let isAnswered = false;
+      try {
+        const server = await findAgent(store, clusterId, nodeId, clock.now());
+        for await (const part of read({ server, own, path, signal })) {
+          isAnswered = true;
+          yield part;
+        }
+        return;
+      } catch (thrown) {
+        if (isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable') throw thrown;
+      }
+    }
+    for await (const part of read({ server: await this.#controller(), own, path: relayPath(nodeId, path), signal })) {
+      this.#relayed.add(nodeId);
+      yield part;
+    }
+    this.#relayed.add(nodeId);
+  }
+
+  /** The first controller that answers. Throws `api_unreachable`. */
+  async #controller(): Promise<AgentServer> {
+    const { clusterId, store } = this.#options;
+    const [{ kvs }, { kv }] = await Promise.all([store.list(prefixOf(clusterId, 'controller')), store.get(keyOf(clusterId, 'ca'))]);
+    const controllers = kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
+    const apis = controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
+    const authorities = kv && parseEntry(clusterId, kv);
+    const roots = authorities?.ok && authorities.kind === 'ca' ? trustedRoots(authorities.entry.record) : [];
+    let last: unknown = new PhotonError('api_unreachable', 'neither the node nor a controller can be reached');
+    for (const api of apis) {
+      try {
+        const { rootPem } = await findRoot(
+          api,
+          roots.map(({ fingerprint_sha256 }) => fingerprint_sha256),
+          controllerMs,
+        );
+        const { hostname, port } = new URL(api);
+        return { name: 'the controller', host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 443), certificates: { rootPem } };
+      } catch (thrown) {
+        last = thrown;
+      }
+    }
+    throw last;
+  }
+}
+
+/** The operator's own certificate, if `store credentials` has listed it. */
+async function listedIdentity({ certificate, clusterId, store }: ClusterAgentsOptions): Promise<ClientIdentity | undefined> {
+  if (!certificate) return undefined;
+  const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
+  return kv && { ...certificate, close: () => Promise.resolve() };
+}
+
+function register(options: ClusterAgentsOptions): Promise<ClientIdentity> {
+  return registerClient({ ...options, log: silentLog, role: 'operator' }).catch((thrown: unknown) => {
+    if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') throw thrown;
+    throw new PhotonError('api_denied', 'agents do not know your certificate yet', {
+      next: 'Ask an operator with the CA directory to renew it: photoncloud-ctl store credentials --name NAME',
+      cause: thrown,
+    });
+  });
+}

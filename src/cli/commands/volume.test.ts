@@ -1,0 +1,58 @@
+// volume list, show and delete, with agents that answer or not.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyOf } from '#model/keys.ts';
+import { putAs } from '#ops/testing/context.ts';
+import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+
+async function cluster(): Promise<TestContext> {
+  const context = testContext();
+  return { ...context, openAgents: (await putVolumes(context)).openAgents };
+}
+
+test('list shows all volumes with size and services; a node that does not answer is named', async () => {
+  const context = await cluster();
+  assert.equal(await ctl(context, 'volume', 'list'), 1);
+  assert.deepEqual(
+    context.printed.out.split('\n').map((line) => line.split(/\s{2,}/).join('|')),
+    [
+      'VOLUME|NODE|SIZE|SERVICES|IN USE',
+      '/srv/app|n2|-|-|no',
+      'db-data|n1|3 GiB|backup,db|no',
+      'legacy|n2|1 B|-|no',
+      'mails|n3|-|-|no',
+      'old|n2|2 KiB|-|no',
+      '',
+    ],
+  );
+  assert.match(context.printed.err, /^the sizes on n3 are unknown: no answer\n$/);
+});
+
+test('list names the services of directories that each machine has for itself', async () => {
+  const context = await cluster();
+  const run = { image: 'x', volumes: [{ source: '/tmp/notes', target: '/notes' }] };
+  await putAs(context, keyOf('demo', 'service', 'notes'), { name: 'notes', protocol: 'tcp', ports: { tcp: 1 }, run });
+  const volume = { service: 'notes', slot: '0', node_id: 'n1', sources: ['/tmp/notes'], created_at: measured_at };
+  await putAs(context, keyOf('demo', 'volume', 'notes', '0'), volume);
+  await ctl(context, 'volume', 'list');
+  assert.match(context.printed.out, /^\/tmp\/notes +n1 +- +notes +no$/m);
+});
+
+test('show names the services, the data and the creator', async () => {
+  const context = await cluster();
+  await ctl(context, 'volume', 'show', 'db-data');
+  assert.match(
+    context.printed.out,
+    /^Node: +n1\nSize: +3 GiB, measured 2m ago\nServices: +backup, db; no instance.*\nData of: +db\/0\nCreated by: +PhotonCloud\n$/,
+  );
+  await assert.rejects(ctl(context, 'volume', 'show', 'nothing'), { code: 'not_found' });
+});
+
+test('delete needs --force, and names what it deleted', async () => {
+  const context = await cluster();
+  await assert.rejects(ctl(context, 'volume', 'delete', 'old'), { code: 'unsupported' });
+  await assert.rejects(ctl(context, 'volume', 'delete', 'old', '--force', '--node', 'n1'), { code: 'not_found' });
+  assert.equal(await ctl(context, 'volume', 'delete', 'old', '--force'), 0);
+  assert.equal(context.printed.out, 'volume old on n2 deleted\n');
+});

@@ -1,0 +1,80 @@
+// volume list|show|delete: where data is, how much, who uses it; and its deletion.
+import type { Command } from '@commander-js/extra-typings';
+import { bytesText } from '#model/bytes.ts';
+import { exitCodes } from '#model/errors.ts';
+import { deleteVolume } from '#ops/agents/volumes/delete.ts';
+import { listVolumes, showVolume, type VolumeEvent } from '#ops/agents/volumes/read.ts';
+import type { VolumeRow } from '#plan/volumes/rows.ts';
+import type { Action } from '#cli/command.ts';
+import type { Context } from '#cli/context.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { follow, printResult } from '#cli/output/result.ts';
+import { paint, renderTable, visible } from '#cli/output/table.ts';
+
+export function addVolumeCommands(program: Command, action: Action): void {
+  const volume = program.command('volume').description('show volumes with their size and services, and delete their data');
+  volume
+    .command('list')
+    .description('list the volumes of all nodes')
+    .action(action((context) => print(context, listVolumes(context), (rows) => tableOf(rows, context.terminal.colour))));
+  volume
+    .command('show <name>')
+    .description('show where a volume has data, and what uses it')
+    .action(
+      action((context, name) =>
+        print(context, showVolume(context, { name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
+      ),
+    );
+  volume
+    .command('delete <name>')
+    .description('delete a volume with its data; refused while a service uses it')
+    .option('--node <node>', 'only on this node')
+    .option('--force', 'confirm that the data is deleted for good', false)
+    .action(
+      action(async (context, name, { force, node }) => {
+        printResult(context, await deleteVolume(context, { name, node, force }), (deleted) => {
+          for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
+        });
+        return exitCodes.done;
+      }),
+    );
+}
+
+function tableOf(rows: readonly VolumeRow[], colour: boolean): string {
+  return renderTable(
+    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE'],
+    rows.map((row) =>
+      [row.volume, row.node_id, bytesText(row.size_bytes), row.services.join(','), row.in_use ? 'yes' : 'no'].map((text) => ({ text })),
+    ),
+    colour,
+  );
+}
+
+function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
+  const creators = new Map([
+    [true, 'PhotonCloud'],
+    [false, 'another program: PhotonCloud never deletes it'],
+  ]);
+  const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
+  const lines = [
+    ['Node', row.node_id],
+    ['Size', size],
+    ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
+    ['Data of', dataOf.join(', ') || 'no service'],
+    ['Created by', (isOwn === undefined ? undefined : creators.get(isOwn)) ?? 'unknown'],
+  ];
+  return lines.map(([name = '', text = '']) => `${`${name}:`.padEnd(12)}${visible(text)}\n`).join('');
+}
+
+/** Prints the rows, and after them why sizes are absent. */
+async function print(
+  context: Context,
+  reading: AsyncGenerator<VolumeEvent, VolumeRow[]>,
+  render: (rows: readonly VolumeRow[]) => string,
+): Promise<number> {
+  const { terminal } = context;
+  const notes: VolumeEvent[] = [];
+  printResult(context, await follow(reading, (event) => notes.push(event)), (rows) => terminal.out(render(rows)));
+  for (const { message } of notes) terminal.err(`${paint(visible(message), 'warn', terminal.colour)}\n`);
+  return notes.some(({ type }) => type === 'unanswered') ? exitCodes.failed : exitCodes.done;
+}

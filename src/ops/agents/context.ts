@@ -1,0 +1,78 @@
+// The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
+import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { TunnelRequest } from '#api/tunnel-protocol.ts';
+import type { ServiceInstance } from '#model/generated.ts';
+import type { OpContext } from '#ops/context.ts';
+import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+
+/** An instance, and the node whose agent is asked about it. */
+export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
+
+/**
+ * One person's access to the agents. Each request throws `api_unreachable` if it gets no answer or its signal fires, `api_denied` or
+ * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
+ */
+export interface Agents<Channel = unknown> {
+  /** The output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
+  logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
+  /** Deleted instances whose output the node keeps, with this name or of the service with this name. `ownPrograms` lists our programs. */
+  goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
+  /** The usage of a node and its instances. */
+  usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
+  volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
+  /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
+  deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
+  /** Throws if the agent would refuse the tunnel. */
+  checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
+  /** A channel for one TCP connection. Throws `not_found` if the app does not accept it. */
+  openTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<Channel>;
+  /** A channel for a terminal beside the app. Throws `not_found` if the app does not run. */
+  openDebug(instance: PlacedInstance, signal: AbortSignal): Promise<Channel>;
+  close(): Promise<void>;
+}
+
+/** The context of operations that ask agents. */
+export interface AgentsContext<Channel = unknown> extends OpContext {
+  /** May register a certificate in the store, so operations call it only if they need agents. Throws `api_denied`. */
+  openAgents: () => Promise<Agents<Channel>>;
+}
+
+/** A node whose agent gave no usable answer. The operation continues without it. */
+export interface Unanswered {
+  node_id: string;
+  /** For people; names the node. */
+  message: string;
+}
+
+export type UnansweredEvent = { type: 'unanswered' } & Unanswered;
+
+/** Opens the agents while `use` runs. */
+export async function withAgents<Channel, R>(context: AgentsContext<Channel>, use: (agents: Agents<Channel>) => Promise<R>): Promise<R> {
+  const agents = await context.openAgents();
+  try {
+    return await use(agents);
+  } finally {
+    await agents.close();
+  }
+}
+
+/** Runs `ask` with a signal that fires with that of the context, or after `limitMs`. */
+export async function withTimeLimit<R>(
+  { clock, signal }: OpContext,
+  limitMs: number,
+  ask: (signal: AbortSignal) => Promise<R>,
+): Promise<R> {
+  const late = new AbortController();
+  const timer = clock.after(limitMs, () => late.abort());
+  try {
+    return await ask(AbortSignal.any([signal, late.signal]));
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Resolves when the signal fires, or at once if it has. */
+export function whenAborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })));
+}

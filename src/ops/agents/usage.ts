@@ -1,0 +1,107 @@
+// Reads the current usage, as the agents of all nodes report it.
+// Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { OpContext } from '#ops/context.ts';
+import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
+import { type Row, rowsOf, type Subject, subjects } from '#plan/usage/rows.ts';
+import type { NodeLoad } from '#plan/usage/usage.ts';
+import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withTimeLimit } from './context.ts';
+
+const everyMs = 2000;
+/** Time limit of an answer. An agent needs two seconds if it has no recent measurement. */
+const answerMs = 6000;
+/** In a watch, an answer that comes later is in the next event. */
+const frameMs = 3000;
+
+/** The usage at one time. `rows` has the busiest first, and lacks what runs on the `unanswered` nodes. */
+export interface UsageEvent {
+  type: 'usage';
+  rows: Row[];
+  unanswered: Unanswered[];
+}
+
+/** The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`. */
+export async function* listUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UnansweredEvent, Row[]> {
+  for await (const { rows, unanswered } of measure(context, subject, answerMs)) {
+    for (const node of unanswered) yield { type: 'unanswered', ...node };
+    return rows;
+  }
+  return [];
+}
+
+/** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. */
+export function watchUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UsageEvent, void> {
+  return measure(context, subject, frameMs);
+}
+
+async function* measure(context: AgentsContext, subject: Subject, patienceMs: number): AsyncGenerator<UsageEvent, void> {
+  if (!subjects.includes(subject))
+    throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} has no usage`, { expected: `one of ${subjects.join(', ')}` });
+  await checkExists(context);
+  const stop = new AbortController();
+  const signal = AbortSignal.any([context.signal, stop.signal]);
+  const agents = await context.openAgents();
+  try {
+    const nodes = new NodeLoads({ ...context, signal }, agents);
+    while (!signal.aborted) {
+      const { loads, unanswered } = await nodes.read(patienceMs);
+      if (signal.aborted) return;
+      yield { type: 'usage', rows: rowsOf(subject, loads), unanswered };
+      await context.clock.sleep(everyMs, signal).catch(() => undefined);
+    }
+  } finally {
+    stop.abort();
+    await agents.close();
+  }
+}
+
+class NodeLoads {
+  readonly #context: OpContext;
+  readonly #agents: Agents;
+  #nodes: readonly string[] = [];
+  /** The last answer of each node, or why there is none. */
+  readonly #answers = new Map<string, NodeLoad | string>();
+  readonly #open = new Map<string, Promise<void>>();
+
+  constructor(context: OpContext, agents: Agents) {
+    this.#context = context;
+    this.#agents = agents;
+  }
+
+  /** Asks all nodes at the same time. */
+  async read(patienceMs: number): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
+    const { clock, signal } = this.#context;
+    this.#nodes = await listKind(this.#context, 'node').then(
+      (found) => found.map((one) => idsOfFound(one)[0] ?? ''),
+      (thrown: unknown) => {
+        // While the store does not answer, the known nodes still do.
+        if (this.#nodes.length > 0) return this.#nodes;
+        throw thrown;
+      },
+    );
+    for (const id of this.#nodes) if (!this.#open.has(id)) this.#open.set(id, this.#ask(id));
+    const answered = new AbortController();
+    const late = clock.sleep(patienceMs, AbortSignal.any([signal, answered.signal])).catch(() => undefined);
+    await Promise.race([late, Promise.all(this.#open.values())]);
+    answered.abort();
+    const answers = this.#nodes.map((nodeId) => ({ nodeId, load: this.#answers.get(nodeId) ?? silenceOf(nodeId) }));
+    return {
+      loads: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [] : [{ nodeId, load }])),
+      unanswered: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [{ node_id: nodeId, message: load }] : [])),
+    };
+  }
+
+  async #ask(nodeId: string): Promise<void> {
+    const asked = withTimeLimit(this.#context, answerMs, (signal) => this.#agents.usage(nodeId, signal));
+    const answer = await asked.catch((thrown: unknown) => {
+      const { code, message } = asPhotonError(thrown);
+      return code === 'api_unreachable' ? silenceOf(nodeId) : `${nodeId}: ${message}`;
+    });
+    this.#answers.set(nodeId, answer);
+    this.#open.delete(nodeId);
+  }
+}
+
+function silenceOf(nodeId: string): string {
+  return `${nodeId} does not answer; for the reason: photoncloud-ctl why node/${nodeId}`;
+}

@@ -1,0 +1,98 @@
+// Agents in memory, for tests of operations and commands.
+import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { TunnelRequest } from '#api/tunnel-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import { keyOf } from '#model/keys.ts';
+import type { Agents, PlacedInstance } from '#ops/agents/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import type { NodeLoad } from '#plan/usage/usage.ts';
+import type { NodeVolume } from '#plan/volumes/report.ts';
+import { putAs } from './context.ts';
+
+/** What the agent of one node knows. */
+export interface MemoryNode {
+  /** By instance id. */
+  logs?: Record<string, (query: LogQuery, signal: AbortSignal) => Iterable<LogItem[]> | AsyncIterable<LogItem[]>>;
+  gone?: GoneInstance[];
+  load?: NodeLoad;
+  volumes?: NodeVolume[];
+}
+
+/** The agents of other nodes than `nodes` do not answer. They allow tunnels, but have no channels. */
+export class MemoryAgents implements Agents<never> {
+  readonly nodes: Record<string, MemoryNode>;
+  /** Each as `NAME on NODE`. */
+  readonly deleted: string[] = [];
+  /** Calls of `openAgents` without `close`. */
+  opened = 0;
+
+  constructor(nodes: Record<string, MemoryNode> = {}) {
+    this.nodes = nodes;
+  }
+
+  readonly openAgents = async (): Promise<this> => {
+    this.opened++;
+    return this;
+  };
+
+  async *logs({ instance_id: id, node_id: nodeId }: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    const read = this.#node(nodeId).logs?.[id];
+    if (!read) throw new PhotonError('not_found', 'no output');
+    yield* read(query, signal);
+  }
+
+  async goneInstances(nodeId: string, name: string): Promise<GoneInstance[]> {
+    return (this.#node(nodeId).gone ?? []).filter(({ instance_id: id, service }) => name === id || name === service);
+  }
+
+  async usage(nodeId: string): Promise<NodeLoad> {
+    return this.#node(nodeId).load ?? { resources: {}, disks: [], instances: [] };
+  }
+
+  async volumes(nodeId: string): Promise<NodeVolume[]> {
+    return this.#node(nodeId).volumes ?? [];
+  }
+
+  async deleteVolume(nodeId: string, name: string): Promise<void> {
+    if (!this.#node(nodeId).volumes?.some(({ source }) => source === name)) throw new PhotonError('not_found', 'no such volume');
+    this.deleted.push(`${name} on ${nodeId}`);
+  }
+
+  async checkTunnel(nodeId: string, _request: TunnelRequest): Promise<void> {
+    this.#node(nodeId);
+  }
+
+  async openTunnel(): Promise<never> {
+    throw new PhotonError('not_found', 'the app is not running');
+  }
+
+  openDebug(): Promise<never> {
+    return this.openTunnel();
+  }
+
+  async close(): Promise<void> {
+    this.opened--;
+  }
+
+  #node(nodeId: string): MemoryNode {
+    const node = this.nodes[nodeId];
+    if (!node) throw new PhotonError('api_unreachable', 'no answer');
+    return node;
+  }
+}
+
+/** Writes the cluster, its nodes, and a service `web` with a ready instance `web-NODE` on each. */
+export async function putWebOn(context: OpContext, ...nodeIds: string[]): Promise<void> {
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: '2026-11-01T00:00:00Z' });
+  await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', protocol: 'http', ports: { http: 80 } });
+  for (const node_id of nodeIds) {
+    await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', api_port: 9102 });
+    const instance = { instance_id: `web-${node_id}`, service: 'web', node_id, ip: '10.0.0.1', port: 1, state: 'ready' };
+    await putAs(context, keyOf('demo', 'instance', 'web', instance.instance_id), instance);
+  }
+}
+
+/** A line that an app wrote `ms` after 1970, which is also its position. */
+export function lineAt(ms: number, text: string): LogItem {
+  return { time: new Date(ms).toISOString(), text, at: String(ms) };
+}

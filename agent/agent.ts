@@ -52,7 +52,7 @@ import { TaskOutputs } from './state/job-output.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
 import { Probes } from './health/probe-scheduler.ts';
 import { CallReports } from './sidecar/call-reports.ts';
-import { ServiceUsers } from './drivers/process/service-users.ts';
+import { ServiceUsers } from './processes/service-users.ts';
 import { RefusalReports } from './sidecar/handshake-refusals.ts';
 import { Reporter } from './state/report.ts';
 import { Revocations } from './identity/revocations.ts';

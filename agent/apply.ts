@@ -15,7 +15,7 @@ import type { Hooks } from './health/pre-stop-hooks.ts';
 import type { NodeIdentity } from './identity/node-certificate.ts';
 import type { TaskOutputs } from './state/job-output.ts';
 import type { AgentInterfaces } from './interfaces.ts';
-import type { ServiceUsers } from './drivers/process/service-users.ts';
+import type { ServiceUsers } from './processes/service-users.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from './sidecar/sidecar.ts';
 import type { TrustBundle } from './identity/trust-bundle.ts';
 

@@ -15,7 +15,7 @@ import type {
 } from '#platform/ports.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
-import type { UserIds } from './drivers/process/users.ts';
+import type { UserIds } from './processes/users.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 

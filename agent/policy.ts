@@ -11,7 +11,7 @@ import { policyRefusal, type PolicyRefusal } from '#plan/access/node-policy.ts';
 import type { Driver, UnitSpec } from '#plan/shared/unit.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { AgentConfig } from './config.ts';
-import { resolveUser } from './drivers/process/users.ts';
+import { resolveUser } from './processes/users.ts';
 
 export interface LocalPolicy {
   /** Also what the agent has found since its start. */

@@ -6,7 +6,7 @@ import { timestamp } from '#model/time.ts';
 import { type GoneInstance, type LogItem, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 import { DockerLogs } from '#agent/drivers/docker/logs.ts';
-import type { LogFiles } from '#agent/drivers/process/log-file.ts';
+import type { LogFiles } from '#agent/processes/log-file.ts';
 import { LogArchive } from '#agent/state/log-archive.ts';
 import type { LogRequest, LogSource } from './logs.ts';
 

@@ -5,7 +5,7 @@ import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
-import type { UserIds } from '#agent/drivers/process/users.ts';
+import type { UserIds } from '#agent/processes/users.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';
 
 const bounds = { timeoutMs: 10_000, largestAnswer: 64 * 1024 * 1024 };

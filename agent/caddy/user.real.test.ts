@@ -9,7 +9,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { pathsOf } from '#agent/config.ts';
-import { createProcessStarter } from '#agent/drivers/process/supervisor.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { configOf } from '#agent/testing/testbed.ts';
 import { caddyProcess, createCaddyAdmin, managedCaddy } from './caddy.ts';
 import { prepareCaddyUser } from './user.ts';

@@ -5,7 +5,7 @@ import { asPhotonError } from '#model/errors.ts';
 import type { Log } from '#platform/ports.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/drivers/process/users.ts';
+import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
 
 /** Prepares the next start of Caddy, which must not run. Undefined: it runs as the agent's user. */
 export async function prepareCaddyUser({ caddy, data_dir: dataDir }: AgentConfig, log: Log): Promise<UserIds | undefined> {

@@ -1,11 +1,11 @@
 // Terminals beside all instances of this node: beside containers, and beside processes.
 import type { AgentConfig } from '#agent/config.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
-import type { LocalStarter } from '#agent/drivers/process/supervisor.ts';
+import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import { reportDebug, type SignerOptions } from '#api/signer-client.ts';
 import type { Engine, Log } from '#platform/ports.ts';
-import { DebugContainers } from './containers.ts';
-import { findProcess } from './processes.ts';
+import { DebugContainers } from '#agent/drivers/docker/debug.ts';
+import { findProcess } from '#agent/drivers/process/debug.ts';
 import { DebugSessions } from './sessions.ts';
 
 export interface DebugParts {

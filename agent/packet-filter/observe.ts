@@ -7,7 +7,7 @@ import { sameJson } from '#model/json.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
-import { resolveUser } from '#agent/drivers/process/users.ts';
+import { resolveUser } from '#agent/processes/users.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
 import { ServiceAddresses } from './service-addresses.ts';
 

@@ -10,7 +10,7 @@ import { runTool } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { trustUser } from '#platform/system/packet-filter.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/drivers/process/users.ts';
+import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
 import type { SidecarUser } from '#agent/interfaces.ts';
 import { sidecarLabels } from './sidecar.ts';
 

@@ -17,7 +17,7 @@ import { TestLog } from '#store/testing/helpers.ts';
 import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
 import { DockerStats } from '#agent/drivers/docker/stats.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
-import { createProcessStarter } from '#agent/drivers/process/supervisor.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { createMeasure } from './measure.ts';
 import { UsageMeter } from './meter.ts';

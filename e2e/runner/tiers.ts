@@ -9,7 +9,7 @@ export const capabilities = {
   jobs: 'e2e/scenarios/apps/jobs.real.test.ts',
   'routes with HTTPS': 'e2e/scenarios/apps/https.real.test.ts',
   'records written with etcdctl': 'e2e/scenarios/apps/by-hand.real.test.ts',
-  'a shell beside a container': 'agent/debug/containers.real.test.ts',
+  'a shell beside a container': 'agent/drivers/docker/debug.real.test.ts',
   'mTLS and policies': 'e2e/scenarios/security/mesh.real.test.ts',
   'names and isolation on a machine': 'e2e/scenarios/security/local.real.test.ts',
   'a compromised node on a secured etcd': 'e2e/scenarios/security/lost-node.real.test.ts',

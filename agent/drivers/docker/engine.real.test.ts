@@ -23,7 +23,7 @@ import { createDockerEngine } from './engine.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
-import { engineConformance } from '#agent/testing/engine.conformance.ts';
+import { engineConformance } from '#agent/testing/driver.conformance.ts';
 
 const clusterId = `dt-${randomBytes(3).toString('hex')}`;
 const pool = '10.216.0.0/16';

@@ -12,7 +12,7 @@ import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { createProcessEngine } from './engine.ts';
-import { createProcessStarter } from './supervisor.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
 
 let dataDir = '';
 before(async () => {

@@ -10,8 +10,8 @@ import { createStateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { assignmentOf, configOf } from '#agent/testing/testbed.ts';
 import { createProcessEngine } from './engine.ts';
-import { ServiceUsers } from './service-users.ts';
-import { createProcessStarter } from './supervisor.ts';
+import { ServiceUsers } from '#agent/processes/service-users.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
 
 test('limits and user apply from the first instruction', async (t) => {
   const dataDir = await ownDirectory('run', 'process');

@@ -17,11 +17,11 @@ import type { Launch, ProcessSpec, UnitSpec } from '#platform/ports.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { probeTargetOf } from '#plan/node/health/probing.ts';
-import { engineConformance } from '#agent/testing/engine.conformance.ts';
+import { engineConformance } from '#agent/testing/driver.conformance.ts';
 import { isAlive, processesNaming, processesWith } from '#platform/system/procfs.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { createProcessEngine } from './engine.ts';
-import { createProcessStarter } from './supervisor.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
 import { starterConformance } from '#agent/testing/starter.conformance.ts';
 
 let dataDir: string;

@@ -20,9 +20,9 @@ import type {
   UnitSpec,
 } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
-import { checkPrivateFile, readEnvFile } from './env-file.ts';
+import { checkPrivateFile, readEnvFile } from '#agent/drivers/env-file.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import { resolveUser } from './users.ts';
+import { resolveUser } from '#agent/processes/users.ts';
 
 export interface ProcessEngineOptions {
   clusterId: string;

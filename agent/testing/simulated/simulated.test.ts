@@ -8,7 +8,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { caddyConformance } from '#agent/testing/caddy.conformance.ts';
-import { engineConformance } from '#agent/testing/engine.conformance.ts';
+import { engineConformance } from '#agent/testing/driver.conformance.ts';
 import { starterConformance } from '#agent/testing/starter.conformance.ts';
 import { SimulatedHost, type SimulatedPorts } from './host.ts';
 import { SimulatedAuthority } from './signer.ts';

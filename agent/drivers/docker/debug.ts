@@ -4,16 +4,16 @@
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
-import { dockerClient } from '#agent/drivers/docker/client.ts';
-import { debugContainerBody, debugLabel, labelNames } from '#agent/drivers/docker/container-spec.ts';
-import { engineError, statusOf } from '#agent/drivers/docker/errors.ts';
+import { dockerClient } from './client.ts';
+import { debugContainerBody, debugLabel, labelNames } from './container-spec.ts';
+import { engineError, statusOf } from './errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
 import { containerName } from '#model/unit-names.ts';
 import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { Clock, Engine, Log, Timer, Unit } from '#platform/ports.ts';
-import type { DebugRun, DebugTarget } from './sessions.ts';
+import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 export interface DebugContainersOptions {
   clusterId: string;

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { createProcessStarter, type LocalStarter } from '#agent/drivers/process/supervisor.ts';
+import { createProcessStarter, type LocalStarter } from '#agent/processes/supervisor.ts';
 import type { DebugRequest } from '#api/debug-protocol.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
-import { findProcess } from './processes.ts';
-import type { DebugRun } from './sessions.ts';
+import { findProcess } from './debug.ts';
+import type { DebugRun } from '#agent/debug/sessions.ts';
 
 let dir: string;
 let starter: LocalStarter;

@@ -3,15 +3,15 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
-import type { LocalStarter } from '#agent/drivers/process/supervisor.ts';
+import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import { PhotonError } from '#model/errors.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { findProgram, runTool } from '#platform/system/exec.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
-import { commandLine } from './command-line.ts';
-import type { DebugRun, DebugTarget } from './sessions.ts';
+import { commandLine } from '#agent/debug/command-line.ts';
+import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];
 

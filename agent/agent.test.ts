@@ -365,9 +365,9 @@ test('apps that died with their engine are unhealthy, also for a restarted agent
 test('an agent removes its own units without an assignment, but no units of other nodes or clusters', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const other = bed.host.ports({ clusterId: cluster, nodeId: 'node-2', dataDir: '/data/node-2' }).docker;
-    const foreign = bed.host.ports({ clusterId: 'other', nodeId: 'node-1', dataDir: '/data/other' }).docker;
-    const ours = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/data/node-1' }).docker;
+    const other = bed.host.ports({ clusterId: cluster, nodeId: 'node-2', dataDir: '/data/node-2' }).engines.docker;
+    const foreign = bed.host.ports({ clusterId: 'other', nodeId: 'node-1', dataDir: '/data/other' }).engines.docker;
+    const ours = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/data/node-1' }).engines.docker;
     for (const [engine, labels] of [
       [other, { cluster, node: 'node-2' }],
       [foreign, { cluster: 'other', node: 'node-1' }],

@@ -10,6 +10,7 @@ import { type ActionOutcome, createExecutor, type Executor } from '#loop/executo
 import { retryOnce } from '#platform/exceptions.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/errors.ts';
+import { driverOf } from '#model/drivers.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { Liveness, Node } from '#model/generated.ts';
@@ -31,7 +32,6 @@ import {
   newCrashes,
 } from '#plan/node/events.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
-import { driverOf } from '#plan/node/service-addresses.ts';
 import { type NodeAction, type NodePlan, type NodeSnapshot, waitName } from '#plan/node/snapshot.ts';
 import { createEventRecorder, type EventRecorder } from '#store/events.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
@@ -40,6 +40,7 @@ import { type ApplyContext, createHandlers } from './apply.ts';
 import { OutageTimer } from './state/store-outage.ts';
 import { type AgentConfig, pathsOf } from './config.ts';
 import { deletionKnownAfterMs, DesiredStateReader, type StoreReading } from './state/desired.ts';
+import { listEngines } from './drivers/engines.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
 import { Hooks } from './health/pre-stop-hooks.ts';
 import { NodeIdentity } from './identity/node-certificate.ts';
@@ -124,7 +125,7 @@ class NodeAgent implements Agent {
   constructor(interfaces: AgentInterfaces, config: AgentConfig, registry: Registry | undefined) {
     this.#interfaces = interfaces;
     this.#config = config;
-    const { clock, random, log, files, store, prober, facts } = interfaces;
+    const { clock, random, log, files, store, prober, facts, engines } = interfaces;
     const paths = pathsOf(config.data_dir);
     const { cluster_id: clusterId, environment } = config.cluster;
     const nodeId = config.node.node_id;
@@ -144,7 +145,7 @@ class NodeAgent implements Agent {
     const users = new ServiceUsers({ config, files, path: paths.users, uid: interfaces.uid });
     this.#context = { interfaces, config, paths, identity, bundle, mesh, hooks, outputs, filter, users, ...made };
     this.#observer = new Observer({ ...interfaces, onLate: () => this.#runner?.mark('late') });
-    const drivers = new Set((['docker', 'process'] as const).filter((driver) => interfaces[driver] !== undefined));
+    const drivers = new Set(listEngines(engines).map(({ driver }) => driver));
     const isBarred = (): boolean => {
       const own = identity.current();
       return own !== undefined && this.#revocations.check(own).revoked?.reissue === false;
@@ -184,7 +185,7 @@ class NodeAgent implements Agent {
       onNode: (before, after) => this.#events.note(eventsOfNode(nodeId, before, after)),
       onDue: () => this.#runner?.mark('report'),
     });
-    this.#probes = new Probes({ clock, random, log, prober, process: interfaces.process, onChange: (name) => this.#runner?.mark(name) });
+    this.#probes = new Probes({ clock, random, log, prober, engines, onChange: (name) => this.#runner?.mark(name) });
     this.#revocations = new Revocations({ ...interfaces, clusterId, nodeId, onChange: () => this.#runner?.mark('revoked') });
     if (interfaces.signer)
       this.#refusals = new RefusalReports({ ...interfaces, signer: interfaces.signer, sidecars: () => this.#sidecars() });
@@ -220,7 +221,7 @@ class NodeAgent implements Agent {
   }
 
   async start(): Promise<void> {
-    const { store, clock, random, log, files, addresses, docker, process, processes } = this.#interfaces;
+    const { store, clock, random, log, files, addresses, engines, processes } = this.#interfaces;
     const { cluster_id: clusterId } = this.#config.cluster;
     const nodeId = this.#config.node.node_id;
     this.#startedAtMs = clock.monotonic();
@@ -265,8 +266,8 @@ class NodeAgent implements Agent {
       mirror.onChange((change) => retryOnce('record', () => take(change))),
       processes.subscribe((name) => runner.mark(`process/${name}`)),
     );
-    for (const engine of [docker, process]) {
-      if (engine) this.#subscriptions.push(engine.subscribe((instance) => runner.mark(instance ?? engine.driver)));
+    for (const engine of listEngines(engines)) {
+      this.#subscriptions.push(engine.subscribe((instance) => runner.mark(instance ?? engine.driver)));
     }
   }
 
@@ -405,7 +406,7 @@ class NodeAgent implements Agent {
   /** Reports a crash with the app's last output, if the engine returns it within 2 s. */
   async #tellCrash(work: LocalInstance, snapshot: NodeSnapshot): Promise<void> {
     const [driver, unit] = [driverOf(work.assignment), work.unit.known ? work.unit.value : undefined];
-    const engine = driver && this.#interfaces[driver];
+    const engine = driver && this.#interfaces.engines[driver];
     const printed = engine && unit ? engine.output(unit.id).then(({ text }) => text) : Promise.resolve('');
     const silence = this.#interfaces.clock.sleep(outputPatienceMs).then(() => '');
     this.#events.note(crashNote(work, snapshot, await Promise.race([printed, silence]).catch(() => '')));

@@ -3,12 +3,13 @@
 import type { Handlers } from '#loop/executor.ts';
 import type { CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { DriverName } from '#model/drivers.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
 import type { NodeAction } from '#plan/node/snapshot.ts';
 import { fullReference } from '#plan/shared/image.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import { caddyProcess, managedCaddy } from './caddy/caddy.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
+import { storeOf } from './drivers/engines.ts';
 import type { FilterObserver } from './packet-filter/observe.ts';
 import type { ImageCleaner } from './images/image-cleaner.ts';
 import type { Hooks } from './health/pre-stop-hooks.ts';
@@ -59,8 +60,8 @@ export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
 }
 
 function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
-  const engine = (driver: Driver): Engine => {
-    const found = interfaces[driver];
+  const engine = (driver: DriverName): Engine => {
+    const found = interfaces.engines[driver];
     if (found) return found;
     throw new PhotonError('engine_failed', `the driver ${driver} is not enabled on this node`, {
       next: `Set ${driver}.enabled = true in the agent's configuration, and restart the agent`,
@@ -70,11 +71,11 @@ function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }:
   const kept = new Set<string>();
   return {
     ensure_network: async ({ hasIpv6, service }) => {
-      await engine('docker').ensureNetwork(service, hasIpv6);
+      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
     },
-    remove_network: ({ network }) => engine('docker').removeNetwork(network),
+    remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image }, signal) => {
-      const { digest, pulled } = await engine(driver).ensureImage(image, signal);
+      const { digest, pulled } = await provided(engine(driver).images, 'images').ensure(image, signal);
       if (pulled !== undefined) await cleaner.notePulled(image, pulled);
       await interfaces.policy.admitImage(digest);
       images.set(image, digest);
@@ -110,7 +111,7 @@ function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }:
       // The next start pulls it again.
       const gone = new Set([image, ...names.map(fullReference)]);
       for (const known of images.keys()) if (gone.has(fullReference(known))) images.delete(known);
-      await engine('docker').images?.remove(names);
+      await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
     },
   };
 }
@@ -175,6 +176,12 @@ function otherHandlers({
     put_routes: ({ path, value }) => caddyOf(interfaces).put(path, value),
     remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
   };
+}
+
+/** The planner asks only for what the row of an enabled driver claims. */
+function provided<Store>(store: Store | undefined, what: string): Store {
+  if (store) return store;
+  throw new PhotonError('internal', `no enabled driver has ${what}`);
 }
 
 function signerOf(interfaces: AgentInterfaces): Signer {

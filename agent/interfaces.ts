@@ -2,7 +2,6 @@
 import type {
   CaddyAdmin,
   Clock,
-  Engine,
   Files,
   Log,
   PacketFilter,
@@ -16,6 +15,7 @@ import type {
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import type { UserIds } from './processes/users.ts';
+import type { Engines } from './drivers/engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
@@ -62,9 +62,7 @@ export interface AgentInterfaces {
   /** Version of the program. */
   version: string;
   policy: LocalPolicy;
-  /** Absent if the driver is disabled. */
-  docker?: Engine;
-  process?: Engine;
+  engines: Engines;
   /** Starts the sidecar and a managed Caddy. */
   processes: ProcessStarter;
   prober: Prober;
@@ -87,7 +85,7 @@ export interface AgentInterfaces {
   tunnels?: { follow(instances: readonly LocalInstance[]): void };
   /** Learns which instances run here. */
   usage?: { follow(work: readonly LocalInstance[]): void };
-  /** The disk with Docker's images and volumes; undefined if it is on another machine, or not known yet. */
+  /** The disk with the engines' images and volumes; undefined if it is on another machine, or not known yet. */
   engineDisk?: () => Promise<DiskSpace | undefined>;
   volumes?: { follow(work: readonly LocalInstance[]): void };
   /** Port of this agent's API; absent if it serves none. */

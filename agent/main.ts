@@ -17,8 +17,9 @@ import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
 import { type AgentConfig, pathsOf, readAgentConfig } from './config.ts';
 import { KnownControllers } from './identity/controller-addresses.ts';
-import { createDockerEngine } from './drivers/docker/engine.ts';
-import { DockerStats } from './drivers/docker/stats.ts';
+import type { Driver } from './drivers/driver.ts';
+import { type Engines, enginesOf, storeOf } from './drivers/engines.ts';
+import { openDrivers } from './drivers/index.ts';
 import { agentLog, NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
 import { machineAddresses, machineFacts, outwardAddress } from './join/machine-info.ts';
@@ -32,7 +33,6 @@ import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { createProber } from './health/probe.ts';
-import { createProcessEngine } from './drivers/process/engine.ts';
 import { prepareCaddyUser } from './caddy/user.ts';
 import { handOnWaiting } from './caddy/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
@@ -43,7 +43,7 @@ import { createSidecarAdmin } from './sidecar/sidecar.ts';
 import { findSidecarUser } from './sidecar/user.ts';
 import { openOwnStore } from './store.ts';
 import { DirectorySizes } from './usage/directory-sizes.ts';
-import { createMeasure, spaceOf } from './usage/measure.ts';
+import { createMeasure, engineDiskOf } from './usage/measure.ts';
 import { UsageMeter } from './usage/meter.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
@@ -61,7 +61,7 @@ interface MainInterfaces extends AgentInterfaces {
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
   const paths = pathsOf(config.data_dir);
-  const { cluster, node, docker, controller, caddy } = config;
+  const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
   const files = createStateFiles(diskFiles, log, () => systemClock.now());
   const outputs = new LogFiles(paths.processes, systemClock);
@@ -81,24 +81,13 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   if (caddy.mode !== 'off') await handOnWaiting(log);
   const sidecarUser =
     config.mesh.enabled && process.getuid?.() === 0 ? await findSidecarUser(config, await starter.list(), log) : undefined;
-  const engine = docker.enabled
-    ? createDockerEngine({
-        ...ids,
-        ...(docker.socket !== undefined && { socketPath: docker.socket }),
-        appAddr: '127.0.0.1',
-        networkPool: docker.network_pool,
-        networkPrefix: docker.network_prefix,
-        filesDirectory: paths.files,
-        clock: systemClock,
-        log,
-      })
-    : undefined;
+  const drivers = openDrivers({ config, clock: systemClock, log, files, starter, logFiles: outputs });
+  const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
   const policy = await openPolicy(config);
   const facts = await machineFacts();
-  const stats = docker.enabled ? new DockerStats(docker.socket) : undefined;
-  const usage = usageMeterOf(config, facts, stats);
-  const api = asking && (await openApi(config, { ...own, asking, credentials, engine, log, outputs, policy, starter, usage }));
+  const usage = usageMeterOf(config, facts, drivers);
+  const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
   return {
     ...own,
     ...api,
@@ -108,13 +97,12 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     files,
     facts,
     usage,
-    engineDisk: async () => (await spaceOf([stats?.directory()]))[0],
+    engineDisk: () => engineDiskOf(drivers),
     addresses: machineAddresses,
     uid: process.getuid?.() ?? 0,
     version,
     policy,
-    ...(engine && { docker: engine }),
-    ...(config.process.enabled && { process: createProcessEngine({ ...ids, dataDir: config.data_dir, starter, files }) }),
+    engines,
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),
@@ -130,17 +118,23 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
 }
 
 interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store' | 'usage'> {
+  engines: Engines;
   outputs: LogFiles;
 }
 
 /** The API for people, unless it is switched off. */
 async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<MainInterfaces>> {
   if (!config.agent_api.enabled) return {};
-  const { asking, credentials, engine, log, outputs, policy, store, usage } = parts;
-  const logs = new NodeLogs(config, outputs, { clock: systemClock, log });
+  const { asking, credentials, drivers, engines, log, outputs, policy, store, usage } = parts;
+  const logs = new NodeLogs(config, drivers, outputs, { clock: systemClock, log });
   const report = (volume: VolumeReport): Promise<void> => reportVolume(asking, volume);
-  const volumes = new NodeVolumes({ clock: systemClock, engine, sizes: new DirectorySizes(systemClock), report });
-  const functions = { logs, usage, volumes, debug: openDebug(config, parts) };
+  const volumes = new NodeVolumes({
+    clock: systemClock,
+    named: storeOf(engines, 'volumes'),
+    sizes: new DirectorySizes(systemClock),
+    report,
+  });
+  const functions = { logs, usage, volumes, debug: openDebug(parts) };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules });
@@ -152,8 +146,8 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   }
 }
 
-function usageMeterOf({ data_dir }: AgentConfig, { cpuMillicores, memoryBytes }: MachineFacts, stats: DockerStats | undefined): UsageMeter {
-  const measure = createMeasure(data_dir, stats);
+function usageMeterOf({ data_dir }: AgentConfig, { cpuMillicores, memoryBytes }: MachineFacts, drivers: readonly Driver[]): UsageMeter {
+  const measure = createMeasure(data_dir, drivers);
   return new UsageMeter({ clock: systemClock, measure, resources: { cpu_millicores: cpuMillicores, memory_bytes: memoryBytes } });
 }
 

@@ -5,10 +5,11 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
+import { abilitiesOf, type DriverName } from '#model/drivers.ts';
 import type { NodePolicy } from '#model/generated.ts';
 import { isSignedBy } from '#registry/cosign.ts';
 import { policyRefusal, type PolicyRefusal } from '#plan/access/node-policy.ts';
-import type { Driver, UnitSpec } from '#plan/shared/unit.ts';
+import type { UnitSpec } from '#plan/shared/unit.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { AgentConfig } from './config.ts';
 import { resolveUser } from './processes/users.ts';
@@ -17,7 +18,7 @@ export interface LocalPolicy {
   /** Also what the agent has found since its start. */
   readonly rules: () => NodePolicy;
   /** Throws `policy_refused`. Returns the spec with resolved paths. */
-  readonly admit: (driver: Driver, spec: UnitSpec) => Promise<UnitSpec>;
+  readonly admit: (driver: DriverName, spec: UnitSpec) => Promise<UnitSpec>;
   /** Throws `policy_refused` if an image lacks a signature. `digest`: `NAME@sha256:…`, or the id of an image that no registry has. */
   readonly admitImage: (digest: string) => Promise<void>;
 }
@@ -57,7 +58,7 @@ export async function openPolicy(
 /** `noteLink`: called with a path that leads to the refused one, so that the controller chooses another node. */
 async function admit(
   { reserved, rules }: { reserved: readonly string[]; rules: NodePolicy },
-  driver: Driver,
+  driver: DriverName,
   spec: UnitSpec,
   noteLink: (path: string) => void,
 ): Promise<UnitSpec> {
@@ -69,7 +70,7 @@ async function admit(
   const at = <Mount extends { source: string }>(mount: Mount): Mount => ({ ...mount, source: real.get(mount.source) ?? mount.source });
   const [volumes, secretFiles] = [spec.volumes.map(at), spec.secretFiles.map(at)];
   const envFile = real.get(spec.envFile ?? '');
-  const user = driver === 'process' && spec.user !== undefined ? await effectiveUser(spec.user, reserved) : undefined;
+  const user = abilitiesOf({ driver }).usesMachineUsers && spec.user !== undefined ? await effectiveUser(spec.user, reserved) : undefined;
   const devices = spec.container?.devices?.map(at);
   const files = { volumes, secret_files: secretFiles, ...(devices && { devices }), ...(envFile !== undefined && { env_file: envFile }) };
   const refusal = policyRefusal(rules, { run: { driver, ...files, ...(user !== undefined && { user }) } });

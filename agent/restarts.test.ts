@@ -45,8 +45,8 @@ async function nothingLeft(bed: Bed): Promise<void> {
   await bed.untilState('web-0', 'gone');
   await forget(bed);
   await bed.clock.until(() => files(bed, 'mtls-agent.d').length + files(bed, 'mesh/certs').length === 0, 60_000, 'the mesh files to go');
-  const docker = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/x' }).docker;
-  await bed.clock.until(async () => (await docker.networks()).length === 0, 60_000, 'the bridge to go');
+  const docker = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/x' }).engines.docker;
+  await bed.clock.until(async () => (await docker.networks.list()).length === 0, 60_000, 'the bridge to go');
   assert.deepEqual(bed.units(), []);
 }
 

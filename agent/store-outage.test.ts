@@ -437,8 +437,8 @@ for (const call of ['engine.stop', 'engine.remove', 'engine.removeNetwork', 'pro
         await bed.clock.until(empty, 120_000, 'nothing to be left');
         await bed.clock.advance(30_000);
         assert.deepEqual(bed.host.files.list('/data/node-1/mtls-agent.d'), ['README']);
-        const docker = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/x' }).docker;
-        assert.deepEqual(await docker.networks(), []);
+        const docker = bed.host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/x' }).engines.docker;
+        assert.deepEqual(await docker.networks.list(), []);
       }));
   }
 }

@@ -1,11 +1,11 @@
-// The output of all instances of this node: of processes, of containers, and of those that are gone.
+// The output of this node's own programs, of the instances of all drivers, and of those that are gone.
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { timestamp } from '#model/time.ts';
 import { type GoneInstance, type LogItem, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
-import { DockerLogs } from '#agent/drivers/docker/logs.ts';
+import type { Driver } from '#agent/drivers/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
 import { LogArchive } from '#agent/state/log-archive.ts';
 import type { LogRequest, LogSource } from './logs.ts';
@@ -15,16 +15,14 @@ export const agentLog = 'agent';
 
 export class NodeLogs implements LogSource {
   readonly #processes: LogFiles;
-  readonly #containers: DockerLogs | undefined;
+  readonly #drivers: readonly Driver[];
   readonly #archive: LogArchive;
   readonly #clock: Clock;
   readonly #timers: readonly Timer[];
 
-  constructor({ cluster, data_dir, docker, logs, node }: AgentConfig, processes: LogFiles, ports: { clock: Clock; log: Log }) {
-    const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
-    const socket = docker.socket === undefined ? {} : { socketPath: docker.socket };
+  constructor({ data_dir, logs }: AgentConfig, drivers: readonly Driver[], processes: LogFiles, ports: { clock: Clock; log: Log }) {
     this.#processes = processes;
-    this.#containers = docker.enabled ? new DockerLogs({ ...ids, ...socket, ...ports }) : undefined;
+    this.#drivers = drivers;
     const limits = { keepMs: logs.keep_h * 3_600_000, keepBytes: logs.keep_mb * 1_000_000 };
     this.#archive = new LogArchive({ dir: pathsOf(data_dir).logs, ...limits, ...ports });
     this.#clock = ports.clock;
@@ -56,7 +54,10 @@ export class NodeLogs implements LogSource {
 
   async #readCurrent({ instanceId, query, service }: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     if (service === ownPrograms) return this.#processes.read(instanceId, query, signal);
-    const found = await this.#processes.read(`${appProcessPrefix}${instanceId}`, query, signal);
-    return found ?? this.#containers?.read(instanceId, query, signal);
+    for (const driver of this.#drivers) {
+      const found = await driver.readLogs(instanceId, query, signal);
+      if (found) return found;
+    }
+    return undefined;
   }
 }

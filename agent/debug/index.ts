@@ -1,32 +1,31 @@
-// Terminals beside all instances of this node: beside containers, and beside processes.
-import type { AgentConfig } from '#agent/config.ts';
+// Terminals beside the instances of all drivers.
+import type { Driver } from '#agent/drivers/driver.ts';
 import type { LocalPolicy } from '#agent/policy.ts';
-import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import { reportDebug, type SignerOptions } from '#api/signer-client.ts';
-import type { Engine, Log } from '#platform/ports.ts';
-import { DebugContainers } from '#agent/drivers/docker/debug.ts';
-import { findProcess } from '#agent/drivers/process/debug.ts';
+import type { Log } from '#platform/ports.ts';
 import { DebugSessions } from './sessions.ts';
 
 export interface DebugParts {
   /** Controllers, which write the audit. */
   asking: SignerOptions;
-  engine: Engine | undefined;
+  drivers: readonly Driver[];
   log: Log;
   policy: LocalPolicy;
-  starter: LocalStarter;
 }
 
 /** Also removes what an earlier agent has left. */
-export function openDebug({ docker }: AgentConfig, { asking, engine, log, policy, starter }: DebugParts): DebugSessions {
-  const { clock, clusterId, nodeId } = asking;
-  const place = { clusterId, nodeId, image: docker.debug_image, ...(docker.socket !== undefined && { socketPath: docker.socket }) };
-  const containers = engine && new DebugContainers({ ...place, clock, engine, log, policy });
-  void containers?.clean();
+export function openDebug({ asking, drivers, log, policy }: DebugParts): DebugSessions {
+  const finders = drivers.map((driver) => driver.openDebug(policy));
   return new DebugSessions({
     log,
     policy: policy.rules,
-    find: async (service, instanceId) => (await findProcess(starter, service, instanceId)) ?? containers?.find(service, instanceId),
+    find: async (service, instanceId) => {
+      for (const find of finders) {
+        const target = await find(service, instanceId);
+        if (target) return target;
+      }
+      return undefined;
+    },
     report: (report) => reportDebug(asking, report),
   });
 }

@@ -22,6 +22,9 @@ export interface DebugTarget {
   start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
 }
 
+/** Resolves with undefined if the instance does not run here. */
+export type FindDebugTarget = (service: string, instanceId: string) => Promise<DebugTarget | undefined>;
+
 /** A command beside an app. */
 export interface DebugRun {
   input: Writable;
@@ -37,8 +40,7 @@ export interface DebugRun {
 export interface DebugOptions {
   log: Log;
   policy: () => NodePolicy;
-  /** Undefined if the instance does not run on this node. */
-  find: (service: string, instanceId: string) => Promise<DebugTarget | undefined>;
+  find: FindDebugTarget;
   /** Writes to the audit, or throws. */
   report: (report: DebugReport) => Promise<void>;
 }

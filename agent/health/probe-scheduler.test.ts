@@ -21,7 +21,7 @@ test('an exception in a probe skips only that probe', async () => {
   let asked = 0;
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
   const prober = { probe, call: () => assert.fail('nothing is stopped') };
-  const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, process: undefined, onChange: () => undefined });
+  const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, engines: {}, onChange: () => undefined });
   probes.follow([work]);
   await clock.advance(20_000);
   assert.ok(asked > 1);

@@ -4,14 +4,15 @@
 import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
 import type { ProbeState } from '#plan/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/defaults.ts';
+import { driverOf } from '#model/drivers.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/errors.ts';
-import type { Clock, Engine, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
+import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { afterProbe, firstProbeState, probePauseMs, runKey } from '#plan/node/health/health.ts';
-import { driverOf } from '#plan/node/service-addresses.ts';
 import { checkProblem } from '#plan/node/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/node/health/probing.ts';
+import type { Engines } from '#agent/drivers/engines.ts';
 
 interface Probed {
   unit: string;
@@ -28,8 +29,8 @@ export interface ProbesOptions {
   random: Random;
   log: Log;
   prober: Prober;
-  /** Runs the health checks of processes; absent if the driver is off. */
-  process: Pick<Engine, 'check'> | undefined;
+  /** They run health commands. */
+  engines: Engines;
   /** Called when an app's readiness, or the reason for a failure, has changed. */
   onChange: (name: string) => void;
 }
@@ -114,11 +115,12 @@ export class Probes {
   }
 
   async #ask(target: ProbeTarget | CheckTarget): Promise<ProbeResult> {
-    const { prober, process } = this.#options;
+    const { engines, prober } = this.#options;
     if (target.type !== 'command') return prober.probe(target);
-    if (!process?.check) return { ok: false, reason: 'the driver process is off' };
+    const engine = engines[target.driver];
+    if (!engine?.check) return { ok: false, reason: `the driver ${target.driver} is off` };
     try {
-      const failure = await process.check(target.instance, target.command, target.timeoutMs);
+      const failure = await engine.check(target.instance, target.command, target.timeoutMs);
       if (!failure) return { ok: true };
       return { ok: false, reason: checkProblem(failure), ...(failure.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }) };
     } catch (error) {

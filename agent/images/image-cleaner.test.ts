@@ -64,7 +64,7 @@ test('an image stays while the cluster needs it, or while no controller knows th
 
 test('an image that a service names by its id stays', () =>
   withOldImage(async (bed) => {
-    const stored = (await bed.host.ports({ clusterId: cluster, nodeId: 'x', dataDir: '/x' }).docker.images?.list()) ?? [];
+    const stored = await bed.host.ports({ clusterId: cluster, nodeId: 'x', dataDir: '/x' }).engines.docker.images.list();
     bed.authority.neededImages.add(stored.find(({ names }) => names.includes(old))?.id ?? '');
     bed.clock.jumpWall(8 * dayMs);
     await bed.clock.advance(2 * searchMs);
@@ -73,7 +73,8 @@ test('an image that a service names by its id stays', () =>
 
 test('an image that a container of another cluster has used stays for ever', () =>
   withOldImage(async (bed) => {
-    const { docker, life } = bed.host.ports({ clusterId: 'other', nodeId: 'node-1', dataDir: '/other' });
+    const { engines, life } = bed.host.ports({ clusterId: 'other', nodeId: 'node-1', dataDir: '/other' });
+    const { docker } = engines;
     const labels = { cluster: 'other', node: 'node-1', service: 'web', instance: 'x', revision: 'r' };
     const spec = { labels, image: old, env: {}, secretFiles: [], volumes: [], stopSignal: 'SIGTERM' };
     const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false };

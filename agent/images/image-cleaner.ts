@@ -8,11 +8,12 @@ import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import { mostImages } from '#api/protocol.ts';
 import { asJson } from '#platform/system/state-files.ts';
+import { storeOf } from '#agent/drivers/engines.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { AgentConfig } from '#agent/config.ts';
 
 export interface ImageCleanerOptions {
-  interfaces: Pick<AgentInterfaces, 'clock' | 'docker' | 'engineDisk' | 'files' | 'log' | 'signer'>;
+  interfaces: Pick<AgentInterfaces, 'clock' | 'engineDisk' | 'engines' | 'files' | 'log' | 'signer'>;
   settings: AgentConfig['images'];
   /** The state file. */
   path: string;
@@ -81,10 +82,11 @@ export class ImageCleaner {
 
   async #find(): Promise<UnusedImage | undefined> {
     const { interfaces, settings } = this.#options;
-    const { clock, docker, signer } = interfaces;
+    const { clock, engines, signer } = interfaces;
+    const images = storeOf(engines, 'images');
     const before = this.#pulled;
-    if (!docker?.images || before.length === 0) return undefined;
-    const stored = await docker.images.list();
+    if (!images || before.length === 0) return undefined;
+    const stored = await images.list();
     const nowMs = clock.now();
     // Images that were pulled meanwhile may be missing in the answer.
     const recent = this.#pulled.filter((image) => !before.includes(image));

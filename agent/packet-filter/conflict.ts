@@ -3,7 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { addressOfNumber } from '#model/address.ts';
 import { isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
-import { hostSubnets } from '#agent/drivers/docker/networks.ts';
+import { hostSubnets } from '#platform/net/host-subnets.ts';
 
 /** A network of this machine, one of its DNS servers, or the other end of an open connection, such as the one to the store. */
 export async function conflictWith(text: string): Promise<string | undefined> {

@@ -75,11 +75,11 @@ test('a container with IPv6 listens there and on ::1, and the network does not r
   const owner = { clusterId: 'test', nodeId: 'node-1' };
   const pool = { appAddr: '127.0.0.1', networkPool: '10.212.0.0/16', networkPrefix: 28 };
   const agent = createDockerEngine({ ...owner, ...pool, filesDirectory: scratch.dir, socketPath: engine.agentSocketPath });
-  const first = await agent.ensureNetwork('six');
-  const network = (await agent.ensureNetwork('six', true)) ?? assert.fail('it has a network');
-  assert.deepEqual(await agent.ensureNetwork('six', true), network);
+  const first = await agent.networks.ensure('six');
+  const network = (await agent.networks.ensure('six', true)) ?? assert.fail('it has a network');
+  assert.deepEqual(await agent.networks.ensure('six', true), network);
   assert.deepEqual(
-    (await agent.networks()).sort((a) => (a.ipv6 ? 1 : -1)),
+    (await agent.networks.list()).sort((a) => (a.ipv6 ? 1 : -1)),
     [first, network],
   );
   const id = await agent.create({

@@ -19,7 +19,7 @@ import {
   watchTable,
 } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { isOwnAddress } from '#agent/drivers/docker/networks.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { conflictWith } from './conflict.ts';
 
 const hostsFile = '/etc/hosts';

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { outputBytes, outputOf, outputOfFile, withoutHeads } from './output.ts';
+import { outputBytes, outputOf, outputOfFile } from './output.ts';
 
 test('short output is kept whole, long output is cut to its end, starting at a whole line', () => {
   assert.deepEqual(outputOf(Buffer.from('one\ntwo'), false), { text: 'one\ntwo', cut: false });
@@ -29,16 +29,4 @@ test('the last output is read from the current and the previous file, and is emp
   const over = await outputOfFile(join(dir, 'new'), join(dir, 'log'));
   assert.deepEqual([over.text.endsWith('line\nlast\n'), over.cut, over.text.length > outputBytes - 10], [true, true, true]);
   await rm(dir, { recursive: true });
-});
-
-test("Docker's stream headers are removed, also if the stream is cut", () => {
-  const piece = (stream: number, text: string): Buffer => {
-    const head = Buffer.alloc(8);
-    head[0] = stream;
-    head.writeUInt32BE(text.length, 4);
-    return Buffer.concat([head, Buffer.from(text)]);
-  };
-  const all = Buffer.concat([piece(1, 'out\n'), piece(2, 'err\n')]);
-  assert.equal(withoutHeads(all).toString(), 'out\nerr\n');
-  assert.equal(withoutHeads(all.subarray(0, all.length - 2)).toString(), 'out\ner');
 });

@@ -4,6 +4,7 @@
 import type { ConditionView } from '#plan/shared/conditions.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
+import type { DriverName } from '#model/drivers.ts';
 import { appAddrOf, timingsOf } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, IngressTable, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
@@ -14,7 +15,6 @@ import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
 import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withoutGone } from '#plan/node/memory.ts';
 import type { TrustLevel } from '#plan/node/snapshot.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';
@@ -26,7 +26,7 @@ export interface DesiredStateOptions {
   /** Environment in the agent's configuration, if it names one. */
   environment: string | undefined;
   /** Drivers that this agent runs. */
-  drivers: ReadonlySet<Driver>;
+  drivers: ReadonlySet<DriverName>;
   clock: Clock;
   files: StateFiles;
   paths: AgentPaths;

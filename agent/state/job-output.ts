@@ -4,12 +4,13 @@
 // logs a warning and the task ends without it.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Engine, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
+import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { Assignment, JobOutput } from '#model/generated.ts';
 import { reportedKeyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { driverOf } from '#plan/node/service-addresses.ts';
+import type { Engines } from '#agent/drivers/engines.ts';
 import { commit } from '#store/commit.ts';
 
 export interface TaskOutputsOptions {
@@ -18,8 +19,7 @@ export interface TaskOutputsOptions {
   log: Log;
   clusterId: string;
   nodeId: string;
-  docker?: Engine;
-  process?: Engine;
+  engines: Engines;
   /** Called when the last output of a task is saved, or can't be saved. */
   onKept: (name: string) => void;
 }
@@ -135,7 +135,7 @@ export class TaskOutputs {
   /** Writes new output. Returns why that failed, or undefined. */
   async #keep(followed: Followed): Promise<string | undefined> {
     const driver = driverOf(followed.assignment);
-    const engine = driver && this.#options[driver];
+    const engine = driver && this.#options.engines[driver];
     if (!engine) return 'its driver is disabled on this node';
     try {
       const output = await engine.output(followed.unit);

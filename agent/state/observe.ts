@@ -2,10 +2,12 @@
 // Guarantees: only observes and decides nothing. An engine that hangs delays only one pass; until it answers, later passes treat it as
 // unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay only the first pass: later ones use
 // the last answer while the next request runs, and a changed answer starts another pass.
-import type { CaddyAdmin, Clock, Engine, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
+import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
+import type { DriverName } from '#model/drivers.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
-import type { Observed, ServedView } from '#plan/node/snapshot.ts';
+import type { NodeSnapshot, Observed, ServedView } from '#plan/node/snapshot.ts';
+import { type Engines, listEngines } from '#agent/drivers/engines.ts';
 
 const enginePatienceMs = 15_000;
 const briefPatienceMs = 300;
@@ -120,8 +122,7 @@ export interface EngineWarnings {
 }
 
 export interface Machine {
-  docker: Observed<readonly Unit[]> | undefined;
-  process: Observed<readonly Unit[]> | undefined;
+  engines: NodeSnapshot['engines'];
   networks: Observed<readonly UnitNetwork[]>;
   processes: Observed<readonly ObservedProcess[]>;
   caddy: Observed<unknown>;
@@ -129,8 +130,7 @@ export interface Machine {
 
 export interface ObserverInterfaces {
   clock: Clock;
-  docker?: Engine;
-  process?: Engine;
+  engines: Engines;
   processes: ProcessStarter;
   caddy?: CaddyAdmin;
   sidecar: (socketPath: string) => SidecarAdmin;
@@ -140,44 +140,46 @@ export interface ObserverInterfaces {
 
 export class Observer {
   readonly #interfaces: ObserverInterfaces;
-  readonly #docker: SingleRequest<Unit[]> | undefined;
-  readonly #process: SingleRequest<Unit[]> | undefined;
-  readonly #networks: SingleRequest<UnitNetwork[]>;
+  readonly #engines: { driver: DriverName; units: SingleRequest<Unit[]>; info: SingleRequest<EngineWarnings> }[];
+  readonly #networks: SingleRequest<UnitNetwork[]> | undefined;
   readonly #processes: SingleRequest<ObservedProcess[]>;
   readonly #caddy: SingleRequest<unknown>;
-  readonly #info: SingleRequest<EngineWarnings> | undefined;
   readonly #sidecars = new Map<string, { admin: SidecarAdmin; services: LatestAnswer<Awaited<ReturnType<SidecarAdmin['services']>>> }>();
 
   constructor(interfaces: ObserverInterfaces) {
-    const { clock, docker, process, processes, caddy } = interfaces;
+    const { clock, processes, caddy, onLate } = interfaces;
     this.#interfaces = interfaces;
-    const dockerName = { clock, what: 'the Docker engine' };
-    this.#docker = docker && new SingleRequest({ ...dockerName, ask: () => docker.list() });
-    this.#networks = new SingleRequest({ ...dockerName, ask: () => docker?.networks() ?? Promise.resolve([]) });
-    this.#info = docker && new SingleRequest({ ...dockerName, ask: () => docker.info(), onLate: interfaces.onLate });
-    this.#process = process && new SingleRequest({ clock, what: 'the process engine', ask: () => process.list() });
+    const engines = listEngines(interfaces.engines);
+    this.#engines = engines.map((engine) => ({
+      driver: engine.driver,
+      units: new SingleRequest({ clock, what: engine.title, ask: () => engine.list() }),
+      info: new SingleRequest({ clock, what: engine.title, ask: () => engine.info(), onLate }),
+    }));
+    const { networks, title = '' } = engines.find((engine) => engine.networks) ?? {};
+    this.#networks = networks && new SingleRequest({ clock, what: title, ask: () => networks.list() });
     this.#processes = new SingleRequest({ clock, what: 'the process starter', ask: () => processes.list() });
     const ask = (): Promise<unknown> => caddy?.config() ?? Promise.resolve(undefined);
-    this.#caddy = new SingleRequest({ clock, what: "Caddy's admin API", ask, onLate: interfaces.onLate });
+    this.#caddy = new SingleRequest({ clock, what: "Caddy's admin API", ask, onLate });
   }
 
   /** Observes once. `caddy`: whether to ask Caddy too. */
   async observe(options: { caddy: boolean }): Promise<Machine> {
     const unasked: Observed<unknown> = { known: false, reason: 'Caddy was not asked' };
-    const [docker, process, networks, processes, caddy] = await Promise.all([
-      this.#docker?.answer(),
-      this.#process?.answer(),
-      this.#networks.answer(),
+    const [engines, networks, processes, caddy] = await Promise.all([
+      Promise.all(this.#engines.map(async ({ driver, units }) => [driver, await units.answer()] as const)),
+      this.#networks?.answer() ?? ({ known: true, value: [] } as const),
       this.#processes.answer(),
       options.caddy && this.#interfaces.caddy ? this.#caddy.answer() : unasked,
     ]);
-    return { docker, process, networks, processes, caddy };
+    return { engines: Object.fromEntries(engines), networks, processes, caddy };
   }
 
-  /** Docker's warnings; undefined if Docker is disabled or does not answer. */
+  /** The warnings of all engines together; undefined if one of them does not answer. */
   async engineWarnings(): Promise<EngineWarnings | undefined> {
-    const answer = await this.#info?.answer();
-    return answer?.known ? answer.value : undefined;
+    const answers = await Promise.all(this.#engines.map(({ info }) => info.answer()));
+    const all = answers.flatMap((answer) => (answer.known ? answer.value : []));
+    if (all.length < answers.length) return undefined;
+    return { liveRestore: all.every((one) => one.liveRestore), missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))] };
   }
 
   /** Open inbound connections of an instance; undefined if its sidecar does not answer. */

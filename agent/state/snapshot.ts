@@ -97,7 +97,7 @@ export class SnapshotMaker {
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
       untouched: new Set(reading.desired.untouched),
-      engines: { docker: machine.docker, process: machine.process },
+      engines: machine.engines,
       networks: machine.networks,
       ...(processUsers && { processUsers }),
       ...(packetFilter && { packetFilter }),

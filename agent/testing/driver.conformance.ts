@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { PhotonError } from '#model/errors.ts';
+import { abilitiesOf, type DriverName } from '#model/drivers.ts';
 
 export interface EngineUnderTest {
   /** The engine of a node. A second call with the same id returns another agent's view of the same machine. */
@@ -25,9 +26,12 @@ export interface EngineUnderTest {
   image?: string;
 }
 
+const { signal } = new AbortController();
 const codeIs = (code: string) => (error: unknown) => (error as PhotonError).code === code;
 
-export function engineConformance(name: string, make: () => EngineUnderTest): void {
+/** Tests an engine for all that the row of its driver claims. `name`: of the suite. */
+export function engineConformance(name: string, driver: DriverName, make: () => EngineUnderTest): void {
+  const row = abilitiesOf({ driver });
   describe(`engine ${name}`, () => {
     let used: Engine[] = [];
     const on = (test: EngineUnderTest, nodeId = 'node-1'): Engine => {
@@ -38,7 +42,7 @@ export function engineConformance(name: string, make: () => EngineUnderTest): vo
     const unitOf = async (engine: Engine, instance: string): Promise<Unit | undefined> =>
       (await engine.list()).find((unit) => unit.labels.instance === instance);
     const created = async (test: EngineUnderTest, engine: Engine, spec: UnitSpec): Promise<string> => {
-      if (spec.image) await test.finish(engine.ensureImage(spec.image, new AbortController().signal));
+      if (spec.image && engine.images) await test.finish(engine.images.ensure(spec.image, signal));
       return engine.create(spec);
     };
 
@@ -77,8 +81,15 @@ export function engineConformance(name: string, make: () => EngineUnderTest): vo
       assert.deepEqual(await engine.list(), []);
     });
 
-    // Processes have no images.
-    if (name.endsWith('docker'))
+    it('has exactly the parts that its row claims', () => {
+      const engine = on(make());
+      assert.deepEqual(
+        { driver: engine.driver, images: !!engine.images, networks: !!engine.networks, volumes: !!engine.volumes, check: !!engine.check },
+        { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.fields.includes('volumes'), check: !row.schedulesChecks },
+      );
+    });
+
+    if (row.hasImage)
       it('lists what uses an image, and keeps an image in use', async () => {
         const test = make();
         const engine = on(test);
@@ -183,50 +194,47 @@ export function engineConformance(name: string, make: () => EngineUnderTest): vo
       }
     });
 
-    it('deletes a volume that it has created, unless a container uses it, and none of another node', async () => {
-      const test = make();
-      const [engine, other] = [on(test), on(test, 'node-2')];
-      if (!engine.volumes || !engine.removeVolume) return assert.equal(engine.driver, 'process');
-      const spec = await test.spec('node-1', 'data-1');
-      const id = await created(test, engine, { ...spec, volumes: [{ source: 'conformance-data', target: '/data', readOnly: false }] });
-      const ofNode = async (one: Engine, ...names: string[]) =>
-        (await one.volumes?.(new Set(names)))?.map(({ isOwn, name }) => [name, isOwn]);
-      assert.deepEqual(await ofNode(engine), [['conformance-data', true]]);
-      assert.deepEqual(await ofNode(other), []);
-      assert.deepEqual(await ofNode(other, 'conformance-data'), [['conformance-data', false]]);
-      await assert.rejects(engine.removeVolume('conformance-data'), codeIs('conflict'));
-      await test.finish(engine.remove(id));
-      await assert.rejects(other.removeVolume?.('conformance-data') ?? Promise.resolve(), codeIs('policy_refused'));
-      assert.equal(await engine.removeVolume('conformance-data'), true);
-      assert.equal(await engine.removeVolume('conformance-data'), false);
-      assert.deepEqual(await ofNode(engine, 'conformance-data'), []);
-    });
+    if (row.fields.includes('volumes'))
+      it('deletes a volume that it has created, unless a container uses it, and none of another node', async () => {
+        const test = make();
+        const [engine, other] = [on(test), on(test, 'node-2')];
+        const volumes = engine.volumes ?? assert.fail();
+        const spec = await test.spec('node-1', 'data-1');
+        const id = await created(test, engine, { ...spec, volumes: [{ source: 'conformance-data', target: '/data', readOnly: false }] });
+        const ofNode = async (one: Engine, ...names: string[]) =>
+          (await one.volumes?.list(new Set(names)))?.map(({ isOwn, name }) => [name, isOwn]);
+        assert.deepEqual(await ofNode(engine), [['conformance-data', true]]);
+        assert.deepEqual(await ofNode(other), []);
+        assert.deepEqual(await ofNode(other, 'conformance-data'), [['conformance-data', false]]);
+        await assert.rejects(volumes.remove('conformance-data'), codeIs('conflict'));
+        await test.finish(engine.remove(id));
+        await assert.rejects(other.volumes?.remove('conformance-data') ?? Promise.resolve(), codeIs('policy_refused'));
+        assert.equal(await volumes.remove('conformance-data'), true);
+        assert.equal(await volumes.remove('conformance-data'), false);
+        assert.deepEqual(await ofNode(engine, 'conformance-data'), []);
+      });
 
-    it('creates one network per service, and removes it on request', async () => {
-      const test = make();
-      const engine = on(test);
-      const network = await engine.ensureNetwork('net-service');
-      if (engine.driver === 'process') {
-        assert.equal(network, undefined);
-        assert.deepEqual(await engine.networks(), []);
-        return;
-      }
-      assert.ok(network);
-      const [again, other, elsewhere] = await Promise.all([
-        engine.ensureNetwork('net-service'),
-        engine.ensureNetwork('net-other'),
-        test.engine('node-2').ensureNetwork('net-service'),
-      ]);
-      assert.deepEqual(again, network);
-      assert.equal(new Set([network.subnet, other?.subnet, elsewhere?.subnet]).size, 3);
-      assert.deepEqual((await engine.networks()).map((one) => one.service).sort(), ['net-other', 'net-service']);
-      for (const one of await engine.networks()) await engine.removeNetwork(one.name);
-      await engine.removeNetwork(network.name);
-      // The network of another node must stay.
-      await engine.removeNetwork(elsewhere?.name ?? '');
-      assert.deepEqual(await engine.networks(), []);
-      assert.equal((await test.engine('node-2').networks()).length, 1);
-      await test.engine('node-2').removeNetwork(elsewhere?.name ?? '');
-    });
+    if (row.hasOwnNetwork)
+      it('creates one network per service, and removes it on request', async () => {
+        const test = make();
+        const networks = on(test).networks ?? assert.fail();
+        const ofOtherNode = test.engine('node-2').networks ?? assert.fail();
+        const network = await networks.ensure('net-service');
+        const [again, other, elsewhere] = await Promise.all([
+          networks.ensure('net-service'),
+          networks.ensure('net-other'),
+          ofOtherNode.ensure('net-service'),
+        ]);
+        assert.deepEqual(again, network);
+        assert.equal(new Set([network.subnet, other.subnet, elsewhere.subnet]).size, 3);
+        assert.deepEqual((await networks.list()).map((one) => one.service).sort(), ['net-other', 'net-service']);
+        for (const one of await networks.list()) await networks.remove(one.name);
+        await networks.remove(network.name);
+        // The network of another node must stay.
+        await networks.remove(elsewhere.name);
+        assert.deepEqual(await networks.list(), []);
+        assert.equal((await ofOtherNode.list()).length, 1);
+        await ofOtherNode.remove(elsewhere.name);
+      });
   });
 }

@@ -1,5 +1,6 @@
 // The usage of a real container and a real process, from the kernel, and from the engine as if it were on another machine.
 import assert from 'node:assert/strict';
+import type { DriverName } from '#model/drivers.ts';
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { after, before, test } from 'node:test';
@@ -8,16 +9,13 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/server
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import type { Driver, Unit } from '#plan/shared/unit.ts';
+import type { Unit } from '#plan/shared/unit.ts';
 import type { InstanceLoad } from '#plan/usage/usage.ts';
-import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { TestLog } from '#store/testing/helpers.ts';
-import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
-import { DockerStats } from '#agent/drivers/docker/stats.ts';
-import { createProcessEngine } from '#agent/drivers/process/engine.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import type { Driver } from '#agent/drivers/driver.ts';
+import { enginesOf } from '#agent/drivers/engines.ts';
+import { openDrivers } from '#agent/drivers/index.ts';
+import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { createMeasure } from './measure.ts';
 import { UsageMeter } from './meter.ts';
@@ -25,11 +23,13 @@ import { UsageMeter } from './meter.ts';
 const ids = { clusterId: `us-${randomBytes(3).toString('hex')}`, nodeId: 'node-1' };
 let handle: DockerEngineHandle;
 let dataDir: string;
+let drivers: Driver[];
 
 before(async () => {
   dataDir = await ownDirectory('run', 'usage');
   handle = await startPrivateDocker();
   await ensureBenchImage(handle);
+  drivers = openDrivers(driverContextOf({ ...ids, dataDir, docker: { socket: handle.agentSocketPath } }));
 });
 
 after(async () => {
@@ -50,8 +50,8 @@ function specOf(instance: string, change: Partial<UnitSpec>): UnitSpec {
 }
 
 /** Waits until the unit uses about 50 MB and a tenth of a processor, which it also gets on a busy machine. */
-async function untilUsed(driver: Driver, unit: Unit, change: Partial<Unit> = {}): Promise<InstanceLoad> {
-  const measure = createMeasure(dataDir, new DockerStats(handle.agentSocketPath));
+async function untilUsed(driver: DriverName, unit: Unit, change: Partial<Unit> = {}): Promise<InstanceLoad> {
+  const measure = createMeasure(dataDir, drivers);
   const meter = new UsageMeter({ clock: systemClock, measure, resources: {} });
   const assignment = assignmentOf(unit.labels.instance, { run: { driver } });
   const value = { ...unit, ...change };
@@ -73,13 +73,7 @@ async function started(engine: Engine, spec: UnitSpec): Promise<Unit> {
 }
 
 test('a container that uses a tenth of a processor and 50 MB is measured as such, also if only the engine can reach it', async () => {
-  const network = {
-    appAddr: '127.0.0.1',
-    networkPool: '10.224.0.0/16',
-    networkPrefix: 28,
-    filesDirectory: '/nowhere',
-  };
-  const engine = createDockerEngine({ ...ids, ...network, socketPath: handle.agentSocketPath });
+  const engine = enginesOf(drivers).docker ?? assert.fail();
   const script = '/busybox head -c 50000000 /dev/zero >/dev/shm/data; while :; do :; done';
   const command = ['/busybox', 'sh', '-c', script];
   const unit = await started(engine, specOf('web-0', { image: benchImage, command, cpuMillicores: 100, memoryBytes: 100_000_000 }));
@@ -93,8 +87,7 @@ test('a container that uses a tenth of a processor and 50 MB is measured as such
 });
 
 test('the usage of a process without limits includes its children', async () => {
-  const files = createStateFiles(diskFiles, new TestLog(), Date.now);
-  const engine = createProcessEngine({ ...ids, dataDir, files, starter: createProcessStarter({ dataDir, files }) });
+  const engine = enginesOf(drivers).process ?? assert.fail();
   // Pauses only while it has used more than a tenth of the time, counting the time of its system calls.
   const work = `use POSIX (); $d = "a"; $d x= 50e6; ($start) = POSIX::times();
     while (1) { ($now, $user, $system) = POSIX::times(); select(undef, undef, undef, 0.02) if 10 * ($user + $system) > $now - $start }`;

@@ -1,17 +1,15 @@
-// Measures the usage of containers, processes and the machine.
-// Guarantees: never rejects; what can't be read is absent. Reads files of the kernel in slices, so that the agent's own work continues.
-import { readdirSync, readFileSync } from 'node:fs';
+// Measures the usage of the machine, and asks the drivers for that of their units.
+// Guarantees: never rejects; what can't be read is absent.
 import { stat, statfs } from 'node:fs/promises';
-import { appProcessPrefix } from '#model/unit-names.ts';
-import type { Driver, Unit } from '#plan/shared/unit.ts';
-import { familyOf, groupFiles, trafficOf, usageOfFamily, usageOfGroup, usageOfMachine } from '#plan/usage/files.ts';
+import type { DriverName } from '#model/drivers.ts';
+import type { Driver } from '#agent/drivers/driver.ts';
+import type { Unit } from '#plan/shared/unit.ts';
+import { usageOfMachine } from '#plan/usage/files.ts';
 import type { DiskSpace, Usage } from '#plan/usage/usage.ts';
-import { type KernelProcess, kernelProcess } from '#platform/system/procfs.ts';
-import { Slices } from '#platform/time/time-slices.ts';
-import type { DockerStats } from '#agent/drivers/docker/stats.ts';
+import { listKernelDirectory as list, readKernelFile as read } from './kernel-files.ts';
 
 export interface RunningUnit {
-  driver: Driver;
+  driver: DriverName;
   unit: Unit;
 }
 
@@ -21,57 +19,32 @@ export interface Measure {
   machine(): Promise<{ usage: Usage; disks: DiskSpace[] }>;
 }
 
-const slices = new Slices();
-
-const read = (path: string): Promise<string | undefined> => inSlice(() => readFileSync(path, 'utf8'));
-const list = async (path: string): Promise<string[]> => (await inSlice(() => readdirSync(path))) ?? [];
-
-/** Undefined if it throws, as for a process that has ended. */
-function inSlice<T>(work: () => T): Promise<T | undefined> {
-  return slices.run(work).catch(() => undefined);
-}
-
-/** `docker`: absent if the driver is disabled. */
-export function createMeasure(dataDir: string, docker: DockerStats | undefined): Measure {
+/** Reports the disks with `dataDir`, and with the drivers' storage. */
+export function createMeasure(dataDir: string, drivers: readonly Driver[]): Measure {
   return {
     units: async (units) => {
-      const processes = units.some(({ driver }) => driver === 'process') ? await allProcesses() : [];
-      return Promise.all(units.map(({ driver, unit }) => (driver === 'process' ? ofProcess(unit, processes) : ofContainer(unit, docker))));
+      const measured = drivers.map(async (driver) => {
+        const own = units.filter((one) => one.driver === driver.engine?.driver);
+        const usages = await driver.measure(own.map(({ unit }) => unit));
+        return own.map((one, at) => [one, usages[at]] as const);
+      });
+      const usages = new Map((await Promise.all(measured)).flat());
+      return units.map((one) => usages.get(one) ?? {});
     },
     machine: async () => {
-      const [usage, disks] = await Promise.all([ofMachine(), spaceOf([dataDir, docker?.directory()])]);
+      const [usage, disks] = await Promise.all([ofMachine(), spaceOf([dataDir, ...storageOf(drivers)])]);
       return { usage, disks };
     },
   };
 }
 
-async function allProcesses(): Promise<KernelProcess[]> {
-  const pids = (await list('/proc')).map(Number).filter(Number.isInteger);
-  return (await Promise.all(pids.map((pid) => inSlice(() => kernelProcess(pid))))).filter((one) => one !== undefined);
+/** The disk with the node's images and volumes; undefined if it is on another machine, or not known yet. */
+export async function engineDiskOf(drivers: readonly Driver[]): Promise<DiskSpace | undefined> {
+  return (await spaceOf(storageOf(drivers)))[0];
 }
 
-async function ofGroup(pid: number, name: string): Promise<Usage> {
-  const paths = groupFiles(await read(`/proc/${pid}/cgroup`), name);
-  const texts = await Promise.all(paths.map(async (path) => [path, await read(`/sys/fs/cgroup/${path}`)] as const));
-  return usageOfGroup(texts);
-}
-
-async function ofContainer({ id, pid }: Unit, docker: DockerStats | undefined): Promise<Usage> {
-  // The name of the group has the container's id: a process of this machine with the same pid has another one.
-  const usage = pid === undefined ? {} : await ofGroup(pid, id);
-  if (Object.keys(usage).length === 0) return (await docker?.read(id)) ?? {};
-  return { ...usage, ...trafficOf(await read(`/proc/${pid}/net/dev`)) };
-}
-
-/** A process has a group only if it has limits, and with version 1 only for the controllers of these limits. */
-async function ofProcess({ id, labels }: Unit, processes: readonly KernelProcess[]): Promise<Usage> {
-  const leader = processes.find(({ pid, startTime }) => id === `${pid}:${startTime}`);
-  if (!leader) return {};
-  const family = familyOf(processes, leader.pid).map(async ({ cpuS, pid }) => {
-    const [status, io] = await Promise.all([read(`/proc/${pid}/status`), read(`/proc/${pid}/io`)]);
-    return { cpuS, status, io };
-  });
-  return { ...usageOfFamily(await Promise.all(family)), ...(await ofGroup(leader.pid, `-${appProcessPrefix}${labels.instance}`)) };
+function storageOf(drivers: readonly Driver[]): string[] {
+  return drivers.flatMap((driver) => driver.storageDirectory?.() ?? []);
 }
 
 async function ofMachine(): Promise<Usage> {
@@ -84,10 +57,9 @@ async function ofMachine(): Promise<Usage> {
 }
 
 /** Of the file systems with these directories. */
-export async function spaceOf(paths: readonly (string | undefined)[]): Promise<DiskSpace[]> {
+async function spaceOf(paths: readonly string[]): Promise<DiskSpace[]> {
   const found = new Map<number, DiskSpace>();
   for (const path of paths) {
-    if (path === undefined) continue;
     try {
       const [{ dev }, { bavail, bfree, blocks, bsize }] = await Promise.all([stat(path), statfs(path)]);
       if (!found.has(dev)) found.set(dev, { path, used_bytes: (blocks - bfree) * bsize, free_bytes: bavail * bsize });

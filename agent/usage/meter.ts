@@ -1,8 +1,8 @@
 // The usage of this node and its instances.
 // Guarantees: measures only when asked, and at most every two seconds for all readers together. The number of instances is limited.
 import type { Resources } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
-import { driverOf } from '#plan/shared/unit.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/usage/usage.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { Measure, RunningUnit } from './measure.ts';

@@ -26,10 +26,10 @@ function instance(sources: readonly string[], exists = true): LocalInstance {
 async function node() {
   const clock = new SimulatedClock(Date.UTC(2026, 11, 1));
   const host = new SimulatedHost({ clock, random: seededRandom(1) });
-  const engine = host.ports({ clusterId: 'c', nodeId: 'n', dataDir: '/data' }).docker;
+  const engine = host.ports({ clusterId: 'c', nodeId: 'n', dataDir: '/data' }).engines.docker;
   host.docker.volumes.set('by-hand', undefined);
   host.docker.volumes.set('private', undefined);
-  await engine.ensureImage('app:1', new AbortController().signal);
+  await engine.images.ensure('app:1', new AbortController().signal);
   const sources = ['data', 'by-hand'];
   const id = await engine.create(unitSpec({ volumes: sources.map((source) => ({ source, target: `/${source}`, readOnly: false })) }));
   const measured: string[] = [];
@@ -40,7 +40,7 @@ async function node() {
   });
   const reports: string[] = [];
   const report = ({ user, volume }: { user: string; volume: string }) => Promise.resolve(void reports.push(`${user}: ${volume}`));
-  return { clock, engine, id, measured, reports, volumes: new NodeVolumes({ clock, engine, sizes, report }) };
+  return { clock, engine, id, measured, reports, volumes: new NodeVolumes({ clock, named: engine.volumes, sizes, report }) };
 }
 
 test('an agent reports its own volumes and those that instances use, and no others', async () => {
@@ -87,8 +87,8 @@ test('an agent deletes only its own unused volumes, after the audit has the requ
   assert.deepEqual(await volumes.list(), []);
   const silent = { clock: systemClock, sizes: new DirectorySizes(systemClock), report: () => Promise.reject(new Error('no controller')) };
   await engine.remove(await engine.create(unitSpec({ volumes: [{ source: 'more', target: '/more', readOnly: false }] })));
-  await assert.rejects(new NodeVolumes({ ...silent, engine }).remove('anna', 'more'), /no controller/);
-  assert.equal((await engine.volumes?.(new Set()))?.length, 1, 'without an audit record nothing is deleted');
+  await assert.rejects(new NodeVolumes({ ...silent, named: engine.volumes }).remove('anna', 'more'), /no controller/);
+  assert.equal((await engine.volumes.list(new Set()))?.length, 1, 'without an audit record nothing is deleted');
 });
 
 test('an agent keeps the volume of an instance whose container does not exist yet', async () => {

@@ -6,13 +6,13 @@ import { timestamp } from '#model/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import type { Clock, Engine } from '#platform/ports.ts';
+import type { Clock, VolumeStore } from '#platform/ports.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
 
 export interface NodeVolumesOptions {
   clock: Clock;
-  /** Absent if the driver docker is disabled. */
-  engine: Pick<Engine, 'removeVolume' | 'volumes'> | undefined;
+  /** Undefined if no enabled driver has named volumes. */
+  named: VolumeStore | undefined;
   sizes: DirectorySizes;
   /** Writes to the audit, or throws. */
   report: (report: VolumeReport) => Promise<void>;
@@ -41,9 +41,9 @@ export class NodeVolumes {
   }
 
   async list(): Promise<NodeVolume[]> {
-    const { clock, engine, sizes } = this.#options;
+    const { clock, named, sizes } = this.#options;
     const directories = [...this.#used].filter((source) => source.startsWith('/')).map((path) => ({ name: path, isOwn: false, path }));
-    const found = [...((await engine?.volumes?.(this.#used)) ?? []), ...directories].slice(0, mostVolumes);
+    const found = [...((await named?.list(this.#used)) ?? []), ...directories].slice(0, mostVolumes);
     const known = await sizes.read(
       found.flatMap(({ path }) => path ?? []),
       patienceMs,
@@ -55,14 +55,14 @@ export class NodeVolumes {
     });
   }
 
-  /** As `Engine.removeVolume`. */
+  /** As `VolumeStore.remove`. */
   async remove(user: string, name: string): Promise<boolean> {
-    const { engine, report } = this.#options;
-    if (!engine?.removeVolume || !engine.volumes) return false;
+    const { named, report } = this.#options;
+    if (!named) return false;
     const instance = this.#expected.get(name);
     if (instance !== undefined) throw new PhotonError('conflict', `instance ${instance} uses the volume ${name}`);
-    const found = (await engine.volumes(new Set([name]))).find((volume) => volume.name === name);
+    const found = (await named.list(new Set([name]))).find((volume) => volume.name === name);
     if (found?.isOwn) await report({ user, volume: name });
-    return engine.removeVolume(name);
+    return named.remove(name);
   }
 }

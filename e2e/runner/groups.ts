@@ -51,7 +51,7 @@ const background = ['src/plan/', 'src/compose/', 'src/model/', 'e2e/sim/'];
 /** The files below each of these folders share a process, unless they need real parts. The first match counts. */
 export const shared = [
   ...background,
-  ...['api', 'drivers/process'].map((name) => `agent/${name}/`),
+  ...['api', 'drivers/process', 'processes'].map((name) => `agent/${name}/`),
   ...['http2', 'inbound', 'names', 'processes'].map((name) => `mesh-agent/${name}/`),
   ...['chainfire', 'cli', 'ops', 'platform'].map((name) => `src/${name}/`),
   'agent/',

@@ -41,7 +41,7 @@ export class Machines {
         ['other', node.id],
         [clusterId, 'node-x'],
       ] as const) {
-        const engine = node.host.ports({ clusterId: cluster, nodeId, dataDir: '/elsewhere' }).docker;
+        const engine = node.host.ports({ clusterId: cluster, nodeId, dataDir: '/elsewhere' }).engines.docker;
         const id = await engine.create({
           labels: { cluster, node: nodeId, service: 'web', instance: `foreign-${cluster}`, revision: '' },
           image: 'example/app:1',

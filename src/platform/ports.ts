@@ -1,6 +1,7 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
 // conformance suite.
 import type { CallView } from '#model/sidecar-view.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';
@@ -104,19 +105,19 @@ export interface Store {
 export type { Unit, UnitLabels, UnitNetwork, UnitSpec, UnitState } from '#plan/shared/unit.ts';
 
 /**
- * Runs units in Docker or as processes. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full, process_failed,
- * or `unit_broken` if a part of the unit is lost, so that only a replacement can start.
+ * Runs the units of one driver. Calls are idempotent and fail with engine_*, image_missing, port_taken, disk_full, process_failed, or
+ * `unit_broken` if a part of the unit is lost, so that only a replacement can start. The driver's row in `src/model/drivers.ts` says which
+ * optional parts it has.
  */
 export interface Engine {
-  readonly driver: 'docker' | 'process';
+  readonly driver: DriverName;
+  /** For messages, such as `the Docker engine`. */
+  readonly title: string;
   /** Fails if the engine is unreachable. `missingLimits`: resource limits that it accepts and ignores. */
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }>;
   /** Units with the labels of this cluster and node, in any state. A failure means unknown, never empty. */
   list(): Promise<Unit[]>;
-  /** Pulls the image if it is missing. Resolves to its repository digest, or to its id if it has none. `pulled`: its id, if it was missing. */
-  ensureImage(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }>;
-  /** Absent if the engine has no images. */
-  images?: ImageStore;
+  /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
   start(id: string): Promise<void>;
   /** Sends the signal, waits up to timeoutS, then kills. Without a signal: that of the image, or else SIGTERM. */
@@ -124,32 +125,50 @@ export interface Engine {
   remove(id: string): Promise<void>;
   /** The last output of the unit, stdout and stderr in the order of writing. */
   output(id: string): Promise<Output>;
-  /** Runs the health check of an instance. Absent if the engine does that itself, and reports the result as `health` of the unit. */
-  check?(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined>;
-  /**
-   * The service's bridge network, with a subnet from the pool; undefined for the process driver. `hasIpv6`: its second one, which also has an
-   * IPv6 subnet.
-   */
-  ensureNetwork(service: string, hasIpv6?: boolean): Promise<UnitNetwork | undefined>;
-  networks(): Promise<UnitNetwork[]>;
-  removeNetwork(name: string): Promise<void>;
-  /** Named volumes: those that this node's agent has created, and those with these names. Absent if the engine has none. */
-  volumes?(names: ReadonlySet<string>): Promise<EngineVolume[]>;
-  /**
-   * Deletes a volume with its data; returns false if there is none. Throws `policy_refused` if this node's agent has not created it, and
-   * `conflict` if a container uses it.
-   */
-  removeVolume?(name: string): Promise<boolean>;
   /** Reports possible changes, and reconnects by itself. Without `instance`, any unit may have changed. */
   subscribe(onChange: (instance?: string) => void): { cancel(): void };
+  /** Runs the health command of an instance once. Absent with `schedulesChecks`: the engine then reports `health` of the unit. */
+  check?(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined>;
+  /** Only with `hasImage`. */
+  readonly images?: ImageStore;
+  /** Only with `hasOwnNetwork`. */
+  readonly networks?: NetworkStore;
+  /** Only if the driver supports the field `volumes`. */
+  readonly volumes?: VolumeStore;
 }
+
+/** An engine with images, networks and volumes. */
+export type ContainerEngine = Engine & Required<Pick<Engine, 'images' | 'networks' | 'volumes'>>;
 
 /** The images of an engine, which other programs may use too. */
 export interface ImageStore {
+  /** Pulls the image if it is missing. Resolves to its repository digest, or to its id if it has none. `pulled`: its id, if it was missing. */
+  ensure(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }>;
   /** All images. A failure means unknown, never empty. */
   list(): Promise<StoredImage[]>;
   /** Removes these names of an image, and thereby the image if it has no others. Fails if it is in use. */
   remove(names: readonly string[]): Promise<void>;
+}
+
+/** The bridge networks of this node's services. */
+export interface NetworkStore {
+  /** The service's network, with a subnet from the pool. `hasIpv6`: its second one, which also has an IPv6 subnet. */
+  ensure(service: string, hasIpv6?: boolean): Promise<UnitNetwork>;
+  /** A failure means unknown, never empty. */
+  list(): Promise<UnitNetwork[]>;
+  /** Leaves the networks of other nodes alone. */
+  remove(name: string): Promise<void>;
+}
+
+/** The named volumes of an engine, which other programs may use too. */
+export interface VolumeStore {
+  /** Those that this node's agent has created, and those with these names. */
+  list(names: ReadonlySet<string>): Promise<EngineVolume[]>;
+  /**
+   * Deletes a volume with its data; returns false if there is none. Throws `policy_refused` if this node's agent has not created it, and
+   * `conflict` if a unit uses it.
+   */
+  remove(name: string): Promise<boolean>;
 }
 
 /** A named volume of an engine. */

@@ -12,7 +12,7 @@ import { containerName } from '#model/unit-names.ts';
 import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
-import type { Clock, Engine, Log, Timer, Unit } from '#platform/ports.ts';
+import type { Clock, ContainerEngine, Log, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 export interface DebugContainersOptions {
@@ -22,7 +22,7 @@ export interface DebugContainersOptions {
   socketPath?: string;
   /** If the person names none. */
   image: string;
-  engine: Engine;
+  engine: ContainerEngine;
   policy: LocalPolicy;
   clock: Clock;
   log: Log;
@@ -87,7 +87,7 @@ export class DebugContainers {
     const { command, image = usual, terminal } = request;
     const refusal = policyRefusal(policy.rules(), { run: { driver: 'docker', image } });
     if (refusal) throw refused(refusal);
-    const { digest } = await engine.ensureImage(image, signal);
+    const { digest } = await engine.images.ensure(image, signal);
     await policy.admitImage(digest);
     const name = `${containerName(clusterId, labels.instance)}-debug-${randomBytes(4).toString('hex')}`;
     const spec = { clusterId, nodeId, image: digest, target, ...(command && { command }), ...(terminal && { term: terminal.type }) };

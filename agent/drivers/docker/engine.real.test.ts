@@ -14,7 +14,7 @@ import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, freePort, processesNaming, waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import type { Engine, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import type { ContainerEngine, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import { addressOfNumber } from '#model/address.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
@@ -32,7 +32,7 @@ let docker: Docker;
 
 const options = { clusterId, appAddr: '127.0.0.1', filesDirectory: join(tmpdir(), clusterId) };
 
-function engineOf(nodeId: string, networkPool = pool, networkPrefix = 28): Engine {
+function engineOf(nodeId: string, networkPool = pool, networkPrefix = 28): ContainerEngine {
   return createDockerEngine({ ...options, socketPath: handle.agentSocketPath, nodeId, networkPool, networkPrefix });
 }
 
@@ -62,14 +62,14 @@ function fetchText(port: number, path = '/', host = '127.0.0.1'): Promise<string
 }
 
 /** Runs a test on the network of `web`, and removes all containers and the network. */
-async function withNetwork(engine: Engine, test: (network: UnitNetwork) => Promise<void>): Promise<void> {
-  const network = await engine.ensureNetwork('web');
+async function withNetwork(engine: ContainerEngine, test: (network: UnitNetwork) => Promise<void>): Promise<void> {
+  const network = await engine.networks.ensure('web');
   assert.ok(network);
   try {
     await test(network);
   } finally {
     for (const unit of await engine.list()) await engine.remove(unit.id);
-    await engine.removeNetwork(network.name);
+    await engine.networks.remove(network.name);
   }
 }
 
@@ -85,7 +85,7 @@ describe('docker', () => {
   });
   after(() => handle?.stop());
 
-  engineConformance('docker', () => ({
+  engineConformance('docker', 'docker', () => ({
     engine: (nodeId) => engineOf(nodeId),
     spec: (nodeId, instance) => specOf(nodeId, instance),
     occupy: async ({ publish }) => {
@@ -104,7 +104,7 @@ describe('docker', () => {
   it('limits capabilities, privileges, processes, memory and swap by default, and publishes only the requested port', async () => {
     const engine = engineOf('node-1');
     const spec = await specOf('node-1', 'sandbox-1');
-    const network = await engine.ensureNetwork('web');
+    const network = await engine.networks.ensure('web');
     assert.ok(network);
     // A limit above the number of CPUs has no effect and must not fail.
     const greedy = await engine.create({ ...(await specOf('node-1', 'greedy-1')), cpuMillicores: 1_000_000 });
@@ -126,13 +126,13 @@ describe('docker', () => {
       assert.equal((JSON.parse(answer) as { version: string }).version, '1');
     } finally {
       await engine.remove(id);
-      await engine.removeNetwork(network.name);
+      await engine.networks.remove(network.name);
     }
   });
 
   it('lets a container reach the control port on its gateway', async () => {
     const engine = engineOf('node-1');
-    const network = await engine.ensureNetwork('web');
+    const network = await engine.networks.ensure('web');
     assert.ok(network);
     const seen: string[] = [];
     const sidecar = createHttpServer((request, response) => {
@@ -157,7 +157,7 @@ describe('docker', () => {
       assert.ok(own && from && overlaps(own, from) && seen[0] !== network.gateway);
     } finally {
       await engine.remove(id);
-      await engine.removeNetwork(network.name);
+      await engine.networks.remove(network.name);
       sidecar.close();
     }
   });
@@ -305,7 +305,7 @@ describe('docker', () => {
 
   it('a container whose network was removed cannot start, not even with a new network of the same name', async () => {
     const engine = engineOf('node-1');
-    const network = await engine.ensureNetwork('web');
+    const network = await engine.networks.ensure('web');
     const id = await engine.create({ ...(await specOf('node-1', 'pruned-1')), network: network?.name ?? '' });
     try {
       await engine.start(id);
@@ -313,11 +313,11 @@ describe('docker', () => {
       await docker.pruneNetworks();
       const broken = (error: unknown) => (error as PhotonError).code === 'unit_broken';
       await assert.rejects(engine.start(id), broken);
-      await engine.ensureNetwork('web');
+      await engine.networks.ensure('web');
       await assert.rejects(engine.start(id), broken);
     } finally {
       await engine.remove(id);
-      await engine.removeNetwork(network?.name ?? '');
+      await engine.networks.remove(network?.name ?? '');
     }
   });
 
@@ -334,10 +334,10 @@ describe('docker', () => {
       await template.remove();
       await docker.getImage(name).remove();
 
-      const { digest, pulled = '' } = await engine.ensureImage(name, signal);
+      const { digest, pulled = '' } = await engine.images.ensure(name, signal);
       assert.match(pulled, /^sha256:/);
-      assert.equal((await engine.ensureImage(name, signal)).pulled, undefined, 'it was there');
-      const found = async () => (await engine.images?.list())?.find(({ id }) => id === pulled);
+      assert.equal((await engine.images.ensure(name, signal)).pulled, undefined, 'it was there');
+      const found = async () => (await engine.images.list())?.find(({ id }) => id === pulled);
       const used = async () => (await found())?.usedBy;
       const { names, sizeBytes = 0 } = (await found()) ?? {};
       assert.deepEqual(names, [name, digest]);
@@ -346,7 +346,7 @@ describe('docker', () => {
       const own = await engine.create(await specOf('node-1', 'old-1', digest));
       assert.equal(await used(), 'cluster', 'also before its start');
       await assert.rejects(
-        engine.images?.remove([name, digest]) ?? assert.fail(),
+        engine.images.remove([name, digest]) ?? assert.fail(),
         /could not remove image .* is using its referenced image/,
       );
       await engine.remove(own);
@@ -355,15 +355,15 @@ describe('docker', () => {
       await foreign.remove();
 
       await docker.getImage(name).tag({ repo: 'mine', tag: '1' });
-      await engine.images?.remove([name, digest]);
+      await engine.images.remove([name, digest]);
       assert.deepEqual((await found())?.names, ['mine:1']);
       await docker.getImage('mine:1').remove();
       assert.equal(await found(), undefined);
-      assert.equal((await engine.ensureImage(digest, signal)).pulled, pulled, 'the registry still has it');
+      assert.equal((await engine.images.ensure(digest, signal)).pulled, pulled, 'the registry still has it');
       assert.deepEqual((await found())?.names, [digest]);
-      await engine.images?.remove([digest]);
+      await engine.images.remove([digest]);
       assert.equal(await found(), undefined);
-      assert.ok((await engine.images?.list())?.some(({ names: others }) => others.includes(benchImage)));
+      assert.ok((await engine.images.list())?.some(({ names: others }) => others.includes(benchImage)));
     } finally {
       await scratch.close();
     }
@@ -386,12 +386,12 @@ describe('docker', () => {
 
   it('explains why an image or a command is missing', async () => {
     const engine = engineOf('node-1');
-    await assert.rejects(engine.ensureImage('127.0.0.1:1/none/such:1', signal), (error: PhotonError) => {
+    await assert.rejects(engine.images.ensure('127.0.0.1:1/none/such:1', signal), (error: PhotonError) => {
       assert.equal(error.code, 'image_missing');
       assert.match(error.message, /127\.0\.0\.1:1/);
       return true;
     });
-    assert.match((await engine.ensureImage(benchImage, signal)).digest, /^sha256:[0-9a-f]{64}$/);
+    assert.match((await engine.images.ensure(benchImage, signal)).digest, /^sha256:[0-9a-f]{64}$/);
     const spec = await specOf('node-1', 'command-1');
     await assert.rejects(engine.create({ ...spec, image: 'none/such:1' }), (error: PhotonError) => error.code === 'image_missing');
     const id = await engine.create({ ...spec, command: ['/no/such/program'] });
@@ -434,23 +434,23 @@ describe('docker', () => {
 
   it('chooses a subnet that is not in use, and reports an exhausted pool', async () => {
     const [first, second] = [engineOf('node-1', '10.230.0.0/28', 29), engineOf('node-2', '10.230.0.0/28', 29)];
-    const made = await Promise.all([first.ensureNetwork('one'), second.ensureNetwork('one')]);
+    const made = await Promise.all([first.networks.ensure('one'), second.networks.ensure('one')]);
     assert.deepEqual(made.map((network) => network?.subnet ?? '').sort(), ['10.230.0.0/29', '10.230.0.8/29']);
-    await assert.rejects(first.ensureNetwork('two'), /no free subnet of \/29.*two/);
-    await first.removeNetwork(made[0]?.name ?? '');
-    assert.ok(await first.ensureNetwork('two'));
-    for (const engine of [first, second]) for (const network of await engine.networks()) await engine.removeNetwork(network.name);
+    await assert.rejects(first.networks.ensure('two'), /no free subnet of \/29.*two/);
+    await first.networks.remove(made[0]?.name ?? '');
+    assert.ok(await first.networks.ensure('two'));
+    for (const engine of [first, second]) for (const network of await engine.networks.list()) await engine.networks.remove(network.name);
   });
 
   it('lists the bridge of a network that was created while the request for the list waited', async (t) => {
     const engine = engineOf('node-3');
     const slow = new Docker({ socketPath: handle.agentSocketPath });
     t.mock.method(slow, 'listNetworks', async (asked: Docker.NetworkListOptions) => {
-      await engine.ensureNetwork('late');
+      await engine.networks.ensure('late');
       return docker.listNetworks(asked);
     });
     const [network] = await new DockerNetworks(slow, { clusterId, nodeId: 'node-3', networkPool: pool, networkPrefix: 28 }).list();
-    await engine.removeNetwork(network?.name ?? '');
+    await engine.networks.remove(network?.name ?? '');
     assert.match(network?.bridge ?? '', /^br-/);
   });
 
@@ -459,8 +459,8 @@ describe('docker', () => {
     execFileSync('ip', ['route', 'add', ...route]);
     t.after(() => execFileSync('ip', ['route', 'del', ...route]));
     const engine = engineOf('node-1', '10.231.0.0/28', 29);
-    const network = await engine.ensureNetwork('one');
-    await engine.removeNetwork(network?.name ?? '');
+    const network = await engine.networks.ensure('one');
+    await engine.networks.remove(network?.name ?? '');
     assert.equal(network?.subnet, '10.231.0.8/29');
   });
 

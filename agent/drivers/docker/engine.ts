@@ -8,14 +8,16 @@ import { containerName } from '#model/unit-names.ts';
 import { canReadPrivateFiles, type EngineInfo, missingLimits } from '#plan/shared/engine-limits.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { Clock, Engine, EngineVolume, Log, Output, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { DockerImages } from './images.ts';
-import { DockerNetworks, hostSubnets } from './networks.ts';
+import { DockerNetworks } from './networks.ts';
+import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
-import { outputBytes, outputOf, withoutHeads } from '#agent/processes/output.ts';
+import { outputBytes, outputOf } from '#agent/processes/output.ts';
+import { withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
@@ -59,7 +61,8 @@ const outputLines = 2_000;
 /** A killed container that still runs after this time has a problem in the kernel. */
 const killTimeoutMs = 20_000;
 
-export function createDockerEngine(options: DockerOptions): Engine {
+/** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
+export function createDockerEngine(options: DockerOptions): ContainerEngine {
   return new DockerEngine(options);
 }
 
@@ -77,8 +80,9 @@ interface Observed {
   unit: Unit;
 }
 
-class DockerEngine implements Engine {
+class DockerEngine implements ContainerEngine {
   readonly driver = 'docker';
+  readonly title = 'the Docker engine';
   readonly #options: DockerOptions;
   readonly #clock: Clock;
   readonly #log: Log;
@@ -88,8 +92,8 @@ class DockerEngine implements Engine {
   readonly #checked: Docker;
   readonly #stream: Docker;
   readonly images: DockerImages;
-  readonly #networks: DockerNetworks;
-  readonly #volumes: DockerVolumes;
+  readonly networks: DockerNetworks;
+  readonly volumes: DockerVolumes;
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
   /** Containers that are known to have this node's labels. */
@@ -125,8 +129,8 @@ class DockerEngine implements Engine {
       clusterId: options.clusterId,
       configDirectory: options.configDirectory ?? dockerConfigDirectory(),
     });
-    this.#networks = new DockerNetworks(this.#work, options);
-    this.#volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
+    this.networks = new DockerNetworks(this.#work, options);
+    this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
   }
@@ -203,10 +207,6 @@ class DockerEngine implements Engine {
       if (statusOf(error) === 404) return undefined;
       throw engineError(error, `inspect container ${id.slice(0, 12)}`);
     }
-  }
-
-  ensureImage(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }> {
-    return this.images.ensure(image, signal);
   }
 
   async create(spec: UnitSpec): Promise<string> {
@@ -415,26 +415,6 @@ class DockerEngine implements Engine {
       if (this.#clock.monotonic() >= until) throw engineError(error, `remove container ${id.slice(0, 12)}`);
       await this.#clock.sleep(lingerStepMs);
     }
-  }
-
-  ensureNetwork(service: string, hasIpv6 = false): Promise<UnitNetwork> {
-    return this.#networks.ensure(service, hasIpv6);
-  }
-
-  networks(): Promise<UnitNetwork[]> {
-    return this.#networks.list();
-  }
-
-  removeNetwork(name: string): Promise<void> {
-    return this.#networks.remove(name);
-  }
-
-  volumes(names: ReadonlySet<string>): Promise<EngineVolume[]> {
-    return this.#volumes.list(names);
-  }
-
-  removeVolume(name: string): Promise<boolean> {
-    return this.#volumes.remove(name);
   }
 
   subscribe(onChange: (instance?: string) => void): { cancel(): void } {

@@ -11,7 +11,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/server
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { UnitCheck, UnitHealth } from '#plan/shared/unit.ts';
-import type { Engine } from '#platform/ports.ts';
+import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
 const clusterId = `hc-${randomBytes(3).toString('hex')}`;
@@ -23,7 +23,7 @@ const readsFile = ['/busybox', 'cat', '/state/ok'];
 describe('health checks in containers', () => {
   let handle: DockerEngineHandle;
   let docker: Docker;
-  let engine: Engine;
+  let engine: ContainerEngine;
   let dir: string;
 
   before(async () => {

@@ -6,12 +6,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { PhotonError } from '#model/errors.ts';
-import type { Engine } from '#platform/ports.ts';
+import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
 type Answer = readonly [status: number, body: object];
 
-async function withEngine(answerTo: (method?: string) => Answer | Promise<Answer>, use: (engine: Engine) => Promise<void>): Promise<void> {
+async function withEngine(
+  answerTo: (method?: string) => Answer | Promise<Answer>,
+  use: (engine: ContainerEngine) => Promise<void>,
+): Promise<void> {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-networks-'));
   const server = createServer(({ method }, answer) => {
     void Promise.resolve(answerTo(method)).then(([status, body]) =>
@@ -47,9 +50,9 @@ test('a network is not listed while it is removed, so that no new container uses
     return [403, { message: 'the network has active endpoints' }];
   };
   await withEngine(answerTo, async (engine) => {
-    const names = async (): Promise<string[]> => (await engine.networks()).map(({ name }) => name);
+    const names = async (): Promise<string[]> => (await engine.networks.list()).map(({ name }) => name);
     assert.deepEqual(await names(), [network.Name]);
-    const removal = engine.removeNetwork(network.Name);
+    const removal = engine.networks.remove(network.Name);
     await begun.promise;
     assert.deepEqual(await names(), []);
     refused.resolve();
@@ -64,7 +67,7 @@ test('if the engine refuses a network with IPv6, the error says what to do', asy
   await withEngine(answerTo, async (engine) => {
     const isExplained = (error: PhotonError): boolean =>
       error.message.includes(message) && error.facts.advice?.endsWith('remove run.ipv6') === true;
-    await assert.rejects(engine.ensureNetwork('web', true), isExplained);
-    await assert.rejects(engine.ensureNetwork('web'), (error: PhotonError) => error.facts.advice === undefined);
+    await assert.rejects(engine.networks.ensure('web', true), isExplained);
+    await assert.rejects(engine.networks.ensure('web'), (error: PhotonError) => error.facts.advice === undefined);
   });
 });

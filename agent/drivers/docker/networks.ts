@@ -1,12 +1,10 @@
 // Manages the bridge of each service on this node.
 // Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the pool and
 // overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
-import { createSocket } from 'node:dgram';
-import { readFile } from 'node:fs/promises';
-import { networkInterfaces } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
-import type { UnitNetwork } from '#platform/ports.ts';
+import { hostSubnets, isOwnAddress } from '#platform/net/host-subnets.ts';
+import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { engineError, statusOf, wordsOf } from './errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
@@ -22,40 +20,6 @@ export interface NetworkOptions {
 
 /** Number of subnets to try if the engine rejects one that looked free. */
 const attempts = 64;
-
-/** Subnets that the host has routes to or addresses in. */
-export async function hostSubnets(): Promise<Subnet[]> {
-  const found: Subnet[] = [];
-  for (const addresses of Object.values(networkInterfaces())) {
-    for (const address of addresses ?? []) {
-      const subnet = address.family === 'IPv4' && address.cidr ? parseSubnet(address.cidr) : undefined;
-      if (subnet) found.push(subnet);
-    }
-  }
-  const routes = await readFile('/proc/net/route', 'utf8').catch(() => '');
-  for (const line of routes.split('\n').slice(1)) {
-    const [, destination, , , , , , mask] = line.split('\t');
-    if (!destination || !mask) continue;
-    const prefix = littleEndian(mask).toString(2).replaceAll('0', '').length;
-    // The default route covers all addresses, but reserves none.
-    if (prefix > 0) found.push({ base: littleEndian(destination), prefix });
-  }
-  return found;
-}
-
-function littleEndian(hex: string): number {
-  return Buffer.from(hex.padStart(8, '0'), 'hex').readUInt32LE(0);
-}
-
-/** Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source. Sends nothing. */
-export function isOwnAddress(address: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = createSocket('udp4');
-    const done = (isOwn: boolean): void => void socket.close(() => resolve(isOwn));
-    socket.once('error', () => done(false));
-    socket.connect(9, address, (failed?: Error) => done(!failed && socket.address().address === address));
-  });
-}
 
 type Listed = Docker.NetworkInspectInfo;
 
@@ -93,7 +57,7 @@ export function reachableAddress(endpoints: readonly Endpoint[], host: readonly 
   return endpoints.find((endpoint) => endpoint.IPAddress !== '' && isHere(endpoint))?.IPAddress;
 }
 
-export class DockerNetworks {
+export class DockerNetworks implements NetworkStore {
   readonly #docker: Docker;
   readonly #options: NetworkOptions;
   readonly #pool: Subnet;
@@ -108,7 +72,7 @@ export class DockerNetworks {
   }
 
   /** Concurrent calls for one service return the same network. */
-  ensure(service: string, hasIpv6: boolean): Promise<UnitNetwork> {
+  ensure(service: string, hasIpv6 = false): Promise<UnitNetwork> {
     const { clusterId, nodeId } = this.#options;
     const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
     const running = this.#making.get(name);

@@ -78,7 +78,7 @@ async function pull(registry: string): Promise<string> {
     filesDirectory: config,
   };
   const engine = createDockerEngine({ ...options, socketPath: handle.agentSocketPath, configDirectory: config });
-  return engine.ensureImage(`${registry}/${image}`, new AbortController().signal).then(
+  return engine.images.ensure(`${registry}/${image}`, new AbortController().signal).then(
     ({ digest }) => digest,
     (error: PhotonError) => `${error.code}: ${error.explain()}`,
   );

@@ -12,7 +12,7 @@ import { containerOptionsOf, resolveRun } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { Run } from '#model/generated.ts';
 import { rootCapabilities } from '#plan/access/node-policy.ts';
-import type { Engine } from '#platform/ports.ts';
+import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
 const labels = { cluster: 'fields', node: 'node-1', service: 'web', instance: 'web-0', revision: 'r1' };
@@ -33,13 +33,13 @@ after(async () => {
 });
 
 /** A new agent's view of the engine. */
-function engineOf(): Engine {
+function engineOf(): ContainerEngine {
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
   return createDockerEngine({ ...network, socketPath: handle.agentSocketPath, clusterId: 'fields', nodeId: 'node-1', filesDirectory });
 }
 
 /** Creates a container that runs a shell script. */
-function create(engine: Engine, script: string, given: Run): Promise<string> {
+function create(engine: ContainerEngine, script: string, given: Run): Promise<string> {
   const run = resolveRun({ image: benchImage, ...given });
   const { image = '', sandbox, user } = run;
   return engine.create({
@@ -62,7 +62,7 @@ function create(engine: Engine, script: string, given: Run): Promise<string> {
   });
 }
 
-async function untilExit(engine: Engine, id: string): Promise<string[]> {
+async function untilExit(engine: ContainerEngine, id: string): Promise<string[]> {
   await waitFor('the script to end', async () => (await engine.list()).some((unit) => unit.id === id && unit.state === 'exited'));
   return (await engine.output(id)).text.trim().split('\n');
 }

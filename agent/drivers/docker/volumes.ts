@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
-import type { EngineVolume } from '#platform/ports.ts';
+import type { EngineVolume, VolumeStore } from '#platform/ports.ts';
 import { labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 
@@ -14,7 +14,7 @@ export interface DockerVolumesOptions {
   host: () => Promise<string | undefined>;
 }
 
-export class DockerVolumes {
+export class DockerVolumes implements VolumeStore {
   readonly #docker: Docker;
   readonly #options: DockerVolumesOptions;
 

@@ -15,6 +15,7 @@ import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];
 
+/** Undefined if no process of this instance runs. */
 export async function findProcess(starter: LocalStarter, service: string, instanceId: string): Promise<DebugTarget | undefined> {
   const app = (await starter.list()).find(({ name, state }) => name === appProcessPrefix + instanceId && state === 'running');
   return app?.spec.labels?.['service'] === service ? { start: (request) => startBeside(starter, app, request) } : undefined;

@@ -86,7 +86,7 @@ starterConformance('on this machine', () => ({
   crash: (_name, pid) => void process.kill(pid, 'SIGKILL'),
 }));
 
-engineConformance('process', () => ({
+engineConformance('process', 'process', () => ({
   engine,
   spec: appSpec,
   occupy: async ({ publish }) => {

@@ -1,4 +1,4 @@
-// The process driver: the Engine port for detached processes.
+// The engine of the driver process: runs units as detached processes.
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Processes are not isolated:
 // fields that only containers support are refused, not ignored.
@@ -8,17 +8,7 @@ import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
-import type {
-  Engine,
-  ObservedProcess,
-  Output,
-  ProcessSpec,
-  ProcessStarter,
-  Unit,
-  UnitLabels,
-  UnitNetwork,
-  UnitSpec,
-} from '#platform/ports.ts';
+import type { Engine, ObservedProcess, Output, ProcessSpec, ProcessStarter, Unit, UnitLabels, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkPrivateFile, readEnvFile } from '#agent/drivers/env-file.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
@@ -39,6 +29,7 @@ export interface ProcessEngineOptions {
 const createdPrefix = 'created:';
 const removeTimeoutS = 10;
 
+/** The engine has no images, networks or volumes. */
 export function createProcessEngine(options: ProcessEngineOptions): Engine {
   return new ProcessEngine(options);
 }
@@ -52,6 +43,7 @@ interface Stored {
 
 class ProcessEngine implements Engine {
   readonly driver = 'process';
+  readonly title = 'the process engine';
   readonly #options: ProcessEngineOptions;
   readonly #starter: ProcessStarter;
   readonly #files: StateFiles;
@@ -71,11 +63,6 @@ class ProcessEngine implements Engine {
 
   async list(): Promise<Unit[]> {
     return (await this.#stored()).map((stored) => this.#unit(stored));
-  }
-
-  /** Processes have no images. If the program is missing, the start fails. */
-  ensureImage(image: string): Promise<{ digest: string }> {
-    return Promise.resolve({ digest: image });
   }
 
   async create(spec: UnitSpec): Promise<string> {
@@ -140,18 +127,6 @@ class ProcessEngine implements Engine {
       throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', { where: this.#file(instance) });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
     return this.#starter.check(await processSpec(spec), command, timeoutMs, secretEnv);
-  }
-
-  ensureNetwork(): Promise<undefined> {
-    return Promise.resolve(undefined);
-  }
-
-  networks(): Promise<UnitNetwork[]> {
-    return Promise.resolve([]);
-  }
-
-  removeNetwork(): Promise<void> {
-    return Promise.resolve();
   }
 
   subscribe(onChange: (instance?: string) => void): { cancel(): void } {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { addressOfNumber } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { Engine, EngineVolume, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
+import type { ContainerEngine, EngineVolume, Timer, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { PublishedPort } from '#plan/shared/unit.ts';
 import { networkName } from '#agent/drivers/docker/container-spec.ts';
@@ -78,7 +78,7 @@ export class SimulatedDocker {
     this.#prefix = prefix;
   }
 
-  engine(life: Life, { clusterId, nodeId }: Identity): Engine {
+  engine(life: Life, { clusterId, nodeId }: Identity): ContainerEngine {
     const identity = { clusterId, nodeId };
     const pass = <T>(call: string, effect: () => T | Promise<T>): Promise<T> =>
       this.#host.gate.pass(life, `engine.${call}`, 'engine_unreachable', () => {
@@ -87,10 +87,11 @@ export class SimulatedDocker {
       });
     return {
       driver: 'docker',
+      title: 'the Docker engine',
       info: () => pass('info', () => ({ version: 'simulated', liveRestore: this.liveRestore, missingLimits: this.missingLimits })),
       list: () => pass('list', () => this.#list(identity)),
-      ensureImage: (image, signal) => pass('ensureImage', () => this.#ensureImage(image, signal)),
       images: {
+        ensure: (image, signal) => pass('ensureImage', () => this.#ensureImage(image, signal)),
         list: () => pass('images.list', () => this.#listImages(clusterId)),
         remove: (names) => pass('images.remove', () => this.#removeImage(names)),
       },
@@ -104,11 +105,15 @@ export class SimulatedDocker {
         }),
       output: (id) => pass('output', () => ({ text: this.#mine(id, identity)?.output ?? '', cut: false })),
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
-      ensureNetwork: (service, hasIpv6) => pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6)),
-      networks: () => pass('networks', () => this.#networksOf(identity)),
-      removeNetwork: (name) => pass('removeNetwork', () => this.#removeNetwork(name, identity)),
-      volumes: (names) => pass('volumes', () => this.#volumesOf(names, identity)),
-      removeVolume: (name) => pass('removeVolume', () => this.#removeVolume(name, identity)),
+      networks: {
+        ensure: (service, hasIpv6) => pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6)),
+        list: () => pass('networks', () => this.#networksOf(identity)),
+        remove: (name) => pass('removeNetwork', () => this.#removeNetwork(name, identity)),
+      },
+      volumes: {
+        list: (names) => pass('volumes', () => this.#volumesOf(names, identity)),
+        remove: (name) => pass('removeVolume', () => this.#removeVolume(name, identity)),
+      },
       subscribe: (onChange) => {
         const subscriber = { life, ...identity, tell: onChange };
         this.#subscribers.add(subscriber);

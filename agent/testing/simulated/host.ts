@@ -4,7 +4,18 @@
 import { PhotonError } from '#model/errors.ts';
 import type { CallView } from '#model/sidecar-view.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
-import type { CaddyAdmin, Clock, Engine, PacketFilter, Prober, ProcessStarter, Random, SidecarAdmin, UnitSpec } from '#platform/ports.ts';
+import type {
+  CaddyAdmin,
+  Clock,
+  ContainerEngine,
+  Engine,
+  PacketFilter,
+  Prober,
+  ProcessStarter,
+  Random,
+  SidecarAdmin,
+  UnitSpec,
+} from '#platform/ports.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/interfaces.ts';
 import { createProcessEngine } from '#agent/drivers/process/engine.ts';
@@ -29,8 +40,7 @@ export interface SimulatedHostOptions {
 /** Everything that one run of an agent uses. */
 export interface SimulatedPorts {
   life: Life;
-  docker: Engine;
-  process: Engine;
+  engines: { docker: ContainerEngine; process: Engine };
   processes: ProcessStarter;
   prober: Prober;
   files: StateFiles;
@@ -95,8 +105,10 @@ export class SimulatedHost implements SimulatedMachine {
     const files = createStateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
     return {
       life,
-      docker: this.docker.engine(life, identity),
-      process: createProcessEngine({ ...identity, starter: processes, files, checkPort: (publish) => this.#checkPort(publish) }),
+      engines: {
+        docker: this.docker.engine(life, identity),
+        process: createProcessEngine({ ...identity, starter: processes, files, checkPort: (publish) => this.#checkPort(publish) }),
+      },
       processes,
       prober: createSimulatedProber(this, life),
       files,

@@ -47,8 +47,8 @@ async function finish<T>(clock: SimulatedClock, work: Promise<T>): Promise<T> {
 for (const driver of ['docker', 'process'] as const) {
   // All tests share one machine, as on a real engine: each must remove what it creates.
   const { clock, host, ports } = machine();
-  engineConformance(`simulated ${driver}`, () => ({
-    engine: (nodeId) => ports(nodeId)[driver],
+  engineConformance(`simulated ${driver}`, driver, () => ({
+    engine: (nodeId) => ports(nodeId).engines[driver],
     spec: (nodeId, instance) => Promise.resolve(specOf(nodeId, instance)),
     occupy: ({ publish }) => {
       host.listen(publish?.addr ?? '', publish?.port ?? 0);
@@ -97,13 +97,13 @@ describe('simulated machine', () => {
 
   it('fails, delays, hangs and loses answers as planned', async () => {
     const { clock, host, ports } = machine();
-    const { docker } = ports();
+    const { docker } = ports().engines;
     host.gate.plan('engine.list', { kind: 'fail' }, 2);
     const unreachable = (error: unknown) => (error as PhotonError).code === 'engine_unreachable';
     await assert.rejects(docker.list(), unreachable);
     await assert.rejects(docker.list(), unreachable);
     assert.deepEqual(await docker.list(), []);
-    await docker.ensureImage('demo:1', image);
+    await docker.images.ensure('demo:1', image);
     host.gate.plan('engine.create', { kind: 'lost' });
     await assert.rejects(docker.create(specOf('node-1', 'a')), unreachable);
     assert.equal((await docker.list()).length, 1);
@@ -124,7 +124,7 @@ describe('simulated machine', () => {
   it('produces the same faults for the same seed', async () => {
     const run = async (seed: number): Promise<string> => {
       const { host, ports } = machine(seed);
-      const { docker } = ports();
+      const { docker } = ports().engines;
       host.gate.chance = { fail: 0.3, lost: 0.2 };
       let trace = '';
       for (let at = 0; at < 40; at++) {
@@ -145,37 +145,38 @@ describe('simulated machine', () => {
     const first = ports();
     let ended = 0;
     first.life.onEnd(() => ended++);
-    await first.docker.ensureImage('demo:1', image);
+    await first.engines.docker.images.ensure('demo:1', image);
     host.gate.crashAt('engine.start', 'after');
-    const id = await first.docker.create(specOf('node-1', 'a'));
+    const id = await first.engines.docker.create(specOf('node-1', 'a'));
     let answered = false;
-    void first.docker.start(id).then(() => (answered = true));
+    void first.engines.docker.start(id).then(() => (answered = true));
     await clock.advance(1_000);
     assert.deepEqual([answered, ended, first.life.alive], [false, 1, false]);
-    void first.docker.remove(id);
+    void first.engines.docker.remove(id);
     await clock.advance(1_000);
     const next = ports();
     assert.deepEqual(
-      (await next.docker.list()).map((unit) => [unit.id, unit.state]),
+      (await next.engines.docker.list()).map((unit) => [unit.id, unit.state]),
       [[id, 'running']],
     );
     host.gate.crashAt('engine.stop', 'before');
-    void next.docker.stop(id, 'SIGTERM', 1);
+    void next.engines.docker.stop(id, 'SIGTERM', 1);
     await clock.advance(5_000);
     assert.equal(host.docker.units()[0]?.state, 'running');
   });
 
   it('simulates missing images, a full disk, crashed apps and reboots', async () => {
     const { clock, host, ports } = machine();
-    const { docker, prober } = ports();
+    const { engines, prober } = ports();
+    const { docker } = engines;
     const code = (expected: string) => (error: unknown) => (error as PhotonError).code === expected;
     host.docker.missingImages.add('none:1');
-    await assert.rejects(docker.ensureImage('none:1', image), code('image_missing'));
+    await assert.rejects(docker.images.ensure('none:1', image), code('image_missing'));
     await assert.rejects(docker.create({ ...specOf('node-1', 'a'), image: 'none:1' }), code('image_missing'));
     host.docker.diskFull = true;
-    await assert.rejects(docker.ensureImage('demo:1', image), code('disk_full'));
+    await assert.rejects(docker.images.ensure('demo:1', image), code('disk_full'));
     host.docker.diskFull = false;
-    const { digest } = await docker.ensureImage('demo:1', image);
+    const { digest } = await docker.images.ensure('demo:1', image);
     host.behaviour = () => ({ healthyAfterMs: 2_000, exitAfterMs: 10_000, exitCode: 3, oomKilled: true });
     const id = await docker.create({ ...specOf('node-1', 'a'), image: digest });
     const target = { type: 'http', addr: '127.0.0.1', port: 20_000, path: '/healthz', timeoutMs: 1_000 } as const;

@@ -79,9 +79,10 @@ export const lifecycleOperations: readonly Operation[] = [
 
 /** Removes all our containers, processes and files from the machine. */
 async function wipe(node: SimulatedNode): Promise<void> {
-  const { docker, processes } = node.host.ports({ clusterId, nodeId: node.id, dataDir: '/elsewhere' });
+  const { engines, processes } = node.host.ports({ clusterId, nodeId: node.id, dataDir: '/elsewhere' });
+  const { docker } = engines;
   for (const { labels } of ownUnits(node)) node.host.docker.removeByHand(labels.instance);
-  for (const { name } of await docker.networks()) await docker.removeNetwork(name);
+  for (const { name } of await docker.networks.list()) await docker.networks.remove(name);
   for (const { name } of await processes.list()) await processes.remove(name);
   node.host.files.remove(`/data/${node.id}`);
 }

@@ -4,10 +4,11 @@
 // instance waits for another one.
 import { areNamesUnproven, isFilterPending, isSidecarPending } from './packet-filter/packet-filter.ts';
 import { containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
+import { type DriverName, driverOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { policyRefusal, rootCapabilities } from '#plan/access/node-policy.ts';
-import type { Driver, PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
+import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';
 import { checkOf } from './health/container-check.ts';
@@ -15,7 +16,7 @@ import { hookStep } from './health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './job.ts';
 import { livenessDueMs } from './health/restart-unready.ts';
 import { frozen } from './outage.ts';
-import { containerNetworkOf, controlAddress, driverOf, needsMesh, portOf } from './service-addresses.ts';
+import { containerNetworkOf, controlAddress, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
 import { userOf } from './process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
@@ -126,7 +127,7 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
 interface Position {
   snapshot: NodeSnapshot;
   work: LocalInstance;
-  driver: Driver;
+  driver: DriverName;
   unit: Unit | undefined;
   blocked: (reason: Reason, retryInMs?: number) => Steps;
 }
@@ -135,7 +136,7 @@ function storeOutage({ assignment }: LocalInstance): Reason {
   return reasonOf('store_outage', { after_s: assignment.stop_after_s ?? 0 });
 }
 
-function about(at: Position): { key: string; service: string; instance: string; driver: Driver } {
+function about(at: Position): { key: string; service: string; instance: string; driver: DriverName } {
   const { service, instance_id } = at.work.assignment;
   return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
 }

@@ -1,9 +1,9 @@
 // Lists every instance that is assigned to this node, or has left something here. Pure.
 import type { Assignment } from '#model/generated.ts';
+import { type DriverName, driverOf } from '#model/drivers.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import type { Driver, Unit } from '#plan/shared/unit.ts';
+import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
-import { driverOf } from './service-addresses.ts';
 import { type Outage, outageOf } from './outage.ts';
 import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
 
@@ -38,13 +38,13 @@ function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit |
 }
 
 /** Why the agent does nothing for an instance whose driver is off. If the instance is leaving, it may still be running. */
-export function driverOff({ desired, node_id, service, instance_id }: Assignment, driver: Driver): Reason<'driver_off'> {
+export function driverOff({ desired, node_id, service, instance_id }: Assignment, driver: DriverName): Reason<'driver_off'> {
   const assignment = desired === 'running' ? undefined : `assignments/${node_id}/${service}/${instance_id}`;
   return reasonOf('driver_off', { driver, assignment });
 }
 
 /** The assignment for a unit without one: only the unit's labels are known. */
-function orphanAssignment(unit: Unit, driver: Driver, nodeId: string): Assignment {
+function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assignment {
   return {
     instance_id: unit.labels.instance,
     service: unit.labels.service,

@@ -4,15 +4,14 @@
 import { containerAddresses } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { Assignment, IngressTable } from '#model/generated.ts';
+import { type DriverName, driverOf } from '#model/drivers.ts';
 import { sameJson } from '#model/json.ts';
 import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';
 import { probeStateOf } from './health/container-check.ts';
 import { restartAfter } from './health/restart-unready.ts';
-import { driverOf } from './service-addresses.ts';
 import { instanceKey, type InstanceMemory, instanceName, type NodeSnapshot, type ProbeState } from './snapshot.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 
 /** The node's desired state from the last trusted store. Saved on disk for outages. */
 export interface DesiredState {
@@ -42,7 +41,7 @@ export interface DesiredRecords {
 }
 
 /** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
-export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<Driver>): DesiredState {
+export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<DriverName>): DesiredState {
   const now = new Set(seen.assignments.map(instanceName));
   const leaving = new Map<string, Assignment>();
   for (const assignment of [...(before?.leaving ?? []), ...(before?.assignments ?? [])]) {

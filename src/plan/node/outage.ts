@@ -3,8 +3,8 @@
 // Guarantees: other services are not affected. Nothing stops before this run of the agent has tried for a while to reach the store. A
 // stopped instance stays stopped until the store is reachable.
 import type { Assignment } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
-import { driverOf } from './service-addresses.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
 /** stay: it is not started, but keeps running until the agent has tried to reach the store; stop: it is drained and stopped. */

@@ -2,8 +2,8 @@
 // Guarantees: a service keeps its user. No other service of the node gets it, even after the service is deleted: files of its user may
 // still exist.
 import { sha256Hex } from '#model/digest.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
-import { driverOf } from '#plan/shared/unit.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
 export interface UidRange {

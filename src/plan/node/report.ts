@@ -3,6 +3,7 @@
 // node's is written, for its heartbeat.
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import {
   explainedFields,
   explainReason,
@@ -27,7 +28,7 @@ import { hookProblem } from './health/pre-stop.ts';
 import { settlesInMs } from './health/settling.ts';
 import { identityKey, identityProblem } from './certificates/node-certificate.ts';
 import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './job.ts';
-import { driverOf, needsMesh, portOf } from './service-addresses.ts';
+import { needsMesh, portOf } from './service-addresses.ts';
 import { isServed, takenPort } from './mesh.ts';
 import { downAfterExits, instanceKey, instanceName, meshKey, type NodePlan, type NodeSnapshot, type TaskEnd } from './snapshot.ts';
 import { appliedRevision, uncertifiedHosts } from './caddy.ts';

@@ -1,9 +1,8 @@
 // Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
 import type { Assignment } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { NodeSnapshot } from './snapshot.ts';
-import { driverOf, type UnitNetwork } from '#plan/shared/unit.ts';
-
-export { driverOf } from '#plan/shared/unit.ts';
+import type { UnitNetwork } from '#plan/shared/unit.ts';
 
 type Networks = Pick<NodeSnapshot, 'networks'>;
 

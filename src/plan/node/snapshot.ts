@@ -1,9 +1,10 @@
 // The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
 // Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
 import type { ErrorFacts } from '#model/errors.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { Assignment, CertificateAuthorities, IngressTable, NodePolicy } from '#model/generated.ts';
 import type { Reason } from '#model/reasons.ts';
-import type { Driver, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
+import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
 import type { UnusedImage } from './images/view.ts';
 import type { PacketFilterSnapshot } from './packet-filter/view.ts';
@@ -268,7 +269,8 @@ export interface NodeSnapshot {
   leaving: readonly Assignment[];
   /** Instances (`service/instance`) whose driver has always been off: they can't have a unit. */
   untouched: ReadonlySet<string>;
-  engines: Readonly<Record<Driver, Observed<readonly Unit[]> | undefined>>;
+  /** The units of each driver; undefined if it is disabled. */
+  engines: Readonly<Partial<Record<DriverName, Observed<readonly Unit[]> | undefined>>>;
   networks: Observed<readonly UnitNetwork[]>;
   /** DNS server and virtual addresses of services; absent while names do not work on this node. */
   names?: { dns: string; range: string };
@@ -309,7 +311,7 @@ interface Act<Kind extends string> extends Action<Kind> {
 
 interface InstanceAct<Kind extends string> extends Act<Kind> {
   instance: string;
-  driver: Driver;
+  driver: DriverName;
 }
 
 export type NodeAction =

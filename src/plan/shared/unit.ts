@@ -1,13 +1,5 @@
 // Containers and processes that belong to an agent: how an engine creates and reports them. Plain data.
 import type { ContainerOptions } from '#model/defaults.ts';
-import type { Assignment } from '#model/generated.ts';
-
-export type Driver = 'docker' | 'process';
-
-/** The driver that runs the app; undefined if the operator starts it, or if there is no app. */
-export function driverOf({ managed, run }: Pick<Assignment, 'managed' | 'run'>): Driver | undefined {
-  return managed && run ? (run.driver ?? 'docker') : undefined;
-}
 
 /** Docker's own DNS server listens at this address in each container. */
 export const dockerDns = '127.0.0.11';
@@ -102,7 +94,7 @@ export interface UnitSpec {
   publish?: PublishedPort;
   /** The same for extra ports. */
   publishExtra?: PublishedPort[];
-  /** Network from ensureNetwork; docker only. */
+  /** Name of the service's network; only with `hasOwnNetwork`. */
   network?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;
@@ -125,7 +117,7 @@ export interface UnitSpec {
     pidsLimit: number;
     readOnlyRoot: boolean;
   };
-  /** Docker only. */
+  /** Only with `isContainer`. */
   container?: ContainerOptions;
 }
 

@@ -3,9 +3,9 @@
 // took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
 // is unknown, never lost.
 import { intentOf, nodeStateOf, type Timings } from '#model/defaults.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Node } from '#model/generated.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import type { InvalidIndex } from '#plan/cluster/state/invalid-records.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
@@ -136,7 +136,7 @@ export function delaysStarts({ conditions = [] }: Pick<Node, 'conditions'>): boo
 }
 
 /** Whether the engine of a driver does not answer on a node. */
-export function lacksEngine({ conditions = [] }: Pick<Node, 'conditions'>, driver: Driver): boolean {
+export function lacksEngine({ conditions = [] }: Pick<Node, 'conditions'>, driver: DriverName): boolean {
   return silentEngines(conditions).includes(driver);
 }
 
@@ -146,7 +146,7 @@ function silentEngines(conditions: NonNullable<Node['conditions']>): unknown[] {
 }
 
 /** Whether new instances may be placed on a node; if not, the filter `active` refuses it. Without a driver, all engines must answer. */
-export function isPlaceable(node: NodeView, driver?: Driver): boolean {
+export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
   return whyClosed(node, driver) === undefined;
 }
@@ -157,7 +157,7 @@ const closing: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Why a living node takes no new instances, but keeps its present ones. */
-function whyClosed({ entry }: NodeView, driver?: Driver): string | undefined {
+function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
   const { conditions = [] } = entry?.record ?? {};
   const silent = silentEngines(conditions);
   if (driver === undefined ? silent.length > 0 : silent.includes(driver)) return 'has an engine that does not answer';

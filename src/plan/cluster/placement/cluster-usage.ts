@@ -2,12 +2,12 @@
 // Guarantees: evaluated only if something is placed or allocated. The changes of a plan can be reverted, and the usage of a single service
 // can be replaced, so that the next plan costs only as much as has changed (usage-cache.ts).
 import { calledName } from '#model/address.ts';
+import { driverOf } from '#model/drivers.ts';
 import { appAddrOf, portRangeOf } from '#model/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { machineOf, type NodeView, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { driverOf } from '#plan/shared/unit.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { countAssignment, countIn, type Fleet, hashText, holdShared, localAddressOf, type NodeUse, sharedPorts } from './node-usage.ts';
 import { MachinePorts, portPairsOf } from './ports.ts';

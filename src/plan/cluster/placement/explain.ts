@@ -1,8 +1,8 @@
 // Explains why a node can't run one more instance of a service, and what uses its ports.
 import type { Assignment, Node } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import { sentenceOf } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
-import { driverOf } from '#plan/shared/unit.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
 import { localAddressOf, type NodeUse } from './node-usage.ts';
 import type { PlacementRequest } from './request.ts';

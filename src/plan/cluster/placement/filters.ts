@@ -2,13 +2,13 @@
 // out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/address.ts';
+import type { DriverName } from '#model/drivers.ts';
 import { parseConstraint, satisfies } from '#model/constraints.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
 import type { Node, Service } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import { type Fleet, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
@@ -171,7 +171,7 @@ function inService(view: NodeView): NodeView {
 type Placement = NonNullable<Service['placement']>;
 
 /** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
-export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: Driver): boolean {
+export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {
   return drivers !== undefined && !drivers.includes(driver);
 }
 

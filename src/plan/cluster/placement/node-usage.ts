@@ -1,9 +1,9 @@
 // The usage of one node: its ports, resources and instances, and the ports that the instances of a service share.
 // Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
 import { appAddrOf } from '#model/defaults.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { Assignment, Node, Resources } from '#model/generated.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { MachinePorts, PortRange } from './ports.ts';
 
@@ -46,7 +46,7 @@ export interface Fleet {
  * Identifies the address of a service's local ports: its containers have their own bridge, and processes share the address of the node's
  * apps.
  */
-export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, driver: Driver | undefined): string {
+export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, driver: DriverName | undefined): string {
   return driver === 'docker' ? `bridge of ${service} on ${node.node_id}` : appAddrOf(node);
 }
 

@@ -1,12 +1,12 @@
 // What one more instance of a service needs from a node.
 import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 
 export interface PlacementRequest {
   service: string;
   slot: number;
-  driver: Driver;
+  driver: DriverName;
   run: Run;
   placement: NonNullable<Service['placement']>;
   resources: Resources;

@@ -3,6 +3,7 @@
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar and the recorded image digest may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { calledName } from '#model/address.ts';
+import { type DriverName, driverOf } from '#model/drivers.ts';
 import {
   appAddrOf,
   calledProtocolOf,
@@ -16,7 +17,6 @@ import {
 } from '#model/defaults.ts';
 import type { Assignment, InstancePort, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
-import { type Driver, driverOf } from '#plan/shared/unit.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from '#plan/cluster/placement/node-usage.ts';
 
 export type RevisionSpec = ServiceRevision['spec'];
@@ -169,7 +169,7 @@ export function meshOf(
   use: NodeUse,
   service: Pick<Service, 'name' | 'mesh_mode' | 'upstreams'>,
   meshPort: number | undefined,
-  driver: Driver | undefined,
+  driver: DriverName | undefined,
 ): Assignment['mesh'] {
   if (meshModeOf(service) === 'none') return { mode: 'none' };
   const addr = localAddressOf(use, service.name, driver);

@@ -3,10 +3,11 @@
 // another container there, running or not. If the engine refuses it as in use, another one is chosen.
 import { parse } from 'smol-toml';
 import { addressOfNumber, numberOfAddress } from '#model/address.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { Assignment, InstancePort } from '#model/generated.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
-import { containerNetworkOf, driverOf, needsMesh } from '#plan/node/service-addresses.ts';
+import { containerNetworkOf, needsMesh } from '#plan/node/service-addresses.ts';
 import { instanceKey, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { parseSubnet, sizeOf } from '#plan/shared/subnet.ts';
 import type { Unit, UnitNetwork } from '#plan/shared/unit.ts';

@@ -1,10 +1,11 @@
 // Decides where an app is probed, and explains why its probe failed. Pure.
 // Guarantees: an app is probed where its sidecar reaches it. Messages name only listeners that were found.
 import type { ResolvedHealth } from '#model/defaults.ts';
+import { abilitiesOf, type DriverName, driverOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/node/containers/address.ts';
 import { listens } from '#plan/node/job.ts';
-import { driverOf, hostPort } from '#plan/node/service-addresses.ts';
+import { hostPort } from '#plan/node/service-addresses.ts';
 import { dockerDns } from '#plan/shared/unit.ts';
 
 export interface ProbeTarget extends AppEndpoint {
@@ -15,9 +16,10 @@ export interface ProbeTarget extends AppEndpoint {
   pid?: number;
 }
 
-/** The health check of an app that is a process. Docker runs that of a container. */
+/** The health check of an app whose engine does not schedule checks itself. */
 export interface CheckTarget {
   type: 'command';
+  driver: DriverName;
   instance: string;
   command: readonly string[];
   timeoutMs: number;
@@ -46,8 +48,9 @@ export function checkTargetOf(
   { assignment, unit }: Pick<ReachedApp, 'unit'> & { assignment: Pick<Assignment, 'instance_id' | 'managed' | 'run'> },
   { command, timeout_s }: ResolvedHealth,
 ): CheckTarget | undefined {
-  if (!command || !unit.known || driverOf(assignment) !== 'process') return undefined;
-  return { type: 'command', instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
+  const driver = driverOf(assignment);
+  if (!command || !unit.known || !driver || abilitiesOf({ driver }).schedulesChecks) return undefined;
+  return { type: 'command', driver, instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
 }
 
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';

@@ -4,9 +4,9 @@
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { ProbeState, Restart } from '#plan/node/snapshot.ts';
 import { healthOf } from '#model/defaults.ts';
+import { driverOf } from '#model/drivers.ts';
 import { reasonOf } from '#model/reasons.ts';
 import { runKey } from './health.ts';
-import { driverOf } from '#plan/node/service-addresses.ts';
 
 /** When to restart the instance if it is still not ready, monotonic ms; undefined: no restart is due. */
 export function livenessDueMs({ assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {

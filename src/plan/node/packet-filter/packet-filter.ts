@@ -2,6 +2,7 @@
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more.
 import { parseCalledName } from '#model/address.ts';
+import { driverOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { dnsAddressOf } from '#model/service-range.ts';
@@ -9,7 +10,7 @@ import { shortened } from '#model/unit-names.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { controlAddress, driverOf, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
+import { controlAddress, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { type LocalCaller, type NamedPort, type PrivatePort, type SidecarPort, tableText } from './rules.ts';

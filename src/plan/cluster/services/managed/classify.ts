@@ -1,6 +1,7 @@
 // Step 1 for a managed service: gives each of its instances a state, with the reason.
 // Guarantees: pure; an instance in doubt counts as current, so that it is left alone.
 import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
+import type { DriverName } from '#model/drivers.ts';
 import type { Assignment, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
@@ -11,7 +12,6 @@ import { portPairsOf } from '#plan/cluster/placement/ports.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
-import type { Driver } from '#plan/shared/unit.ts';
 import { appAddressOf, specOf } from '#plan/cluster/services/assignments.ts';
 import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
 import { isBound, type ManagedService, requestFor } from './managed-service.ts';
@@ -126,7 +126,7 @@ function volumeOf({ context }: ManagedService, { assignment }: InstanceView): st
   return tiesOf(context, assignment?.record)[0] ?? '';
 }
 
-function driverOf({ assignment }: InstanceView): Driver {
+function driverOf({ assignment }: InstanceView): DriverName {
   return assignment?.record.run?.driver ?? 'docker';
 }
 

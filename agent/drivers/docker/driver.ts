@@ -1,0 +1,36 @@
+// The driver docker: apps as containers of a Docker engine.
+import { pathsOf } from '#agent/config.ts';
+import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
+import { DebugContainers } from './debug.ts';
+import { createDockerEngine } from './engine.ts';
+import { DockerLogs } from './logs.ts';
+import { DockerStats } from './stats.ts';
+import { usageOfContainer } from './usage.ts';
+
+/** Undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
+export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'clock' | 'config' | 'log'>): Driver | undefined {
+  const { cluster, docker, node } = config;
+  if (!docker.enabled) return undefined;
+  const socket = docker.socket === undefined ? {} : { socketPath: docker.socket };
+  const common = { clusterId: cluster.cluster_id, nodeId: node.node_id, ...socket, clock, log };
+  const engine = createDockerEngine({
+    ...common,
+    appAddr: '127.0.0.1',
+    networkPool: docker.network_pool,
+    networkPrefix: docker.network_prefix,
+    filesDirectory: pathsOf(config.data_dir).files,
+  });
+  const logs = new DockerLogs(common);
+  const stats = new DockerStats(docker.socket);
+  return {
+    engine,
+    readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
+    measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
+    openDebug: (policy) => {
+      const containers = new DebugContainers({ ...common, image: docker.debug_image, engine, policy });
+      void containers.clean();
+      return (service, instanceId) => containers.find(service, instanceId);
+    },
+    storageDirectory: () => stats.directory(),
+  };
+}

@@ -1,0 +1,14 @@
+// Measures containers: from the kernel if they run on this machine, otherwise from the engine.
+import { readKernelFile, usageOfCgroup } from '#agent/usage/kernel-files.ts';
+import { trafficOf } from '#plan/usage/files.ts';
+import type { Usage } from '#plan/usage/usage.ts';
+import type { Unit } from '#platform/ports.ts';
+import type { DockerStats } from './stats.ts';
+
+/** Never rejects: what can't be read is absent. */
+export async function usageOfContainer({ id, pid }: Unit, stats: DockerStats): Promise<Usage> {
+  // The name of the group has the container's id: a process of this machine with the same pid has another one.
+  const usage = pid === undefined ? {} : await usageOfCgroup(pid, id);
+  if (Object.keys(usage).length === 0) return stats.read(id);
+  return { ...usage, ...trafficOf(await readKernelFile(`/proc/${pid}/net/dev`)) };
+}

@@ -1,0 +1,42 @@
+// The interface that each driver implements. `src/model/drivers.ts` says which of its optional parts a driver must have.
+import type { AgentConfig } from '#agent/config.ts';
+import type { FindDebugTarget } from '#agent/debug/sessions.ts';
+import type { LocalPolicy } from '#agent/policy.ts';
+import type { LogFiles } from '#agent/processes/log-file.ts';
+import type { LocalStarter } from '#agent/processes/supervisor.ts';
+import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { Usage } from '#plan/usage/usage.ts';
+import type { Clock, Engine, Log, Unit } from '#platform/ports.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+
+/** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve people and metrics. */
+export interface Driver {
+  /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
+  readonly engine: Engine | undefined;
+  /**
+   * The output of an instance; undefined if the driver has no unit of it. It ends after the current output; with `follow`, when the unit is
+   * removed or the signal fires. Throws engine_*.
+   */
+  readLogs(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
+  /** The usage of running units of this driver, in their order. Never rejects: what can't be read is absent. */
+  measure(units: readonly Unit[]): Promise<Usage[]>;
+  /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
+  openDebug(policy: LocalPolicy): FindDebugTarget;
+  /** The directory with images and volumes; undefined if it is on another machine, or not known yet. */
+  storageDirectory?(): string | undefined;
+}
+
+/** What the agent gives to each driver. */
+export interface DriverContext {
+  config: AgentConfig;
+  clock: Clock;
+  log: Log;
+  files: StateFiles;
+  /** Starts detached processes. */
+  starter: LocalStarter;
+  /** The output of those processes. */
+  logFiles: LogFiles;
+}
+
+/** Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`. */
+export type OpenDriver = (context: DriverContext) => Driver | undefined;

@@ -1,0 +1,33 @@
+// The engines of a node's enabled drivers.
+// Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by its name alone.
+import { type DriverName, driverNames } from '#model/drivers.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Engine } from '#platform/ports.ts';
+
+/** By driver; absent if it is disabled. */
+export type Engines = Readonly<Partial<Record<DriverName, Engine>>>;
+
+const stores = ['images', 'networks', 'volumes'] as const;
+
+/** Collects the engines of these drivers. Throws `invalid_config` if two of them have images, networks or volumes. */
+export function enginesOf(drivers: readonly { engine: Engine | undefined }[]): Engines {
+  const engines = drivers.flatMap(({ engine }) => engine ?? []);
+  for (const store of stores) {
+    const names = engines.filter((engine) => engine[store]).map(({ driver }) => driver);
+    if (names.length > 1)
+      throw new PhotonError('invalid_config', `the drivers ${names.join(' and ')} have ${store}, and a node can run only one of them`, {
+        next: `Set ${names[0]}.enabled = false in the agent's configuration`,
+      });
+  }
+  return Object.fromEntries(engines.map((engine) => [engine.driver, engine]));
+}
+
+/** The engines in the order of the table of drivers. */
+export function listEngines(engines: Engines): Engine[] {
+  return driverNames.flatMap((driver) => engines[driver] ?? []);
+}
+
+/** The node's images, networks or volumes; undefined if no enabled driver has them. */
+export function storeOf<Store extends (typeof stores)[number]>(engines: Engines, store: Store): Engine[Store] | undefined {
+  return listEngines(engines).find((engine) => engine[store])?.[store];
+}

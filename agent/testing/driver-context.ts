@@ -1,0 +1,27 @@
+// What the agent gives to its drivers, on real files and processes.
+import { type AgentConfig, pathsOf } from '#agent/config.ts';
+import type { DriverContext } from '#agent/drivers/driver.ts';
+import { LogFiles } from '#agent/processes/log-file.ts';
+import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { silentLog as log } from '#platform/silent-log.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
+import { systemClock as clock } from '#platform/time/clock.ts';
+import { configOf } from './testbed.ts';
+
+interface Place {
+  clusterId: string;
+  nodeId: string;
+  dataDir: string;
+  /** Settings that differ from the defaults. */
+  docker?: Partial<AgentConfig['docker']>;
+}
+
+/** The context of one run of an agent. */
+export function driverContextOf({ clusterId, dataDir, docker, nodeId }: Place): DriverContext {
+  const usual = configOf(nodeId, { data_dir: dataDir });
+  const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };
+  const files = createStateFiles(diskFiles, log, () => clock.now());
+  const logFiles = new LogFiles(pathsOf(dataDir).processes, clock);
+  return { config, clock, log, files, logFiles, starter: createProcessStarter({ dataDir, clock, files, logs: logFiles }) };
+}

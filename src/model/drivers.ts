@@ -1,0 +1,82 @@
+// What each driver can do. Validation, planners and the CLI read this table, and never compare a driver's name (ADR 11).
+// Guarantees: a driver of the schema does not compile without its row.
+import type { Assignment, Run } from './generated.ts';
+
+/** A way to run an app: a value of `run.driver`. */
+export type DriverName = NonNullable<Run['driver']>;
+
+/** Fields of `run` that only some drivers support. */
+export const driverFields = [
+  'image',
+  'secret_files',
+  'volumes',
+  'sandbox',
+  'working_dir',
+  'files',
+  'tmpfs',
+  'ipv6',
+  'shm_bytes',
+  'ulimits',
+  'sysctls',
+  'init',
+  'extra_hosts',
+  'group_add',
+  'labels',
+  'devices',
+  'gpus',
+] as const satisfies readonly (keyof Run)[];
+
+type DriverField = (typeof driverFields)[number];
+
+/** One row of the table. */
+export interface DriverAbilities {
+  /** The app comes from `run.image`, which the node pulls from a registry. Otherwise `run.command` names a program of the machine. */
+  hasImage: boolean;
+  /** The app has its own root file system and Linux capabilities. The limits of OCI runtimes apply to its record. */
+  isContainer: boolean;
+  /**
+   * The app has its own address on a bridge of its service, and listens at the service's ports. Otherwise it listens on the machine, at the
+   * `HOST` and `PORT` that the agent sets.
+   */
+  hasOwnNetwork: boolean;
+  /** The app runs as a user of the machine: the agent chooses one for each service, and the node's policy may refuse root. */
+  usesMachineUsers: boolean;
+  /** The engine repeats the health command, and reports the result with the unit. Otherwise the agent schedules each check. */
+  schedulesChecks: boolean;
+  /** Validation refuses the other `driverFields`. */
+  fields: readonly DriverField[];
+}
+
+const table: Readonly<Record<DriverName, DriverAbilities>> = {
+  docker: { hasImage: true, isContainer: true, hasOwnNetwork: true, usesMachineUsers: false, schedulesChecks: true, fields: driverFields },
+  process: { hasImage: false, isContainer: false, hasOwnNetwork: false, usesMachineUsers: true, schedulesChecks: false, fields: [] },
+};
+
+/** All drivers, in the order in which nodes report them. */
+export const driverNames = Object.keys(table) as readonly DriverName[];
+
+/** The driver of a run spec, or the default one. */
+export function driverOfRun({ driver }: Pick<Run, 'driver'>): DriverName {
+  return driver ?? 'docker';
+}
+
+/** The driver that runs the app; undefined if the operator starts it, or if there is no app. */
+export function driverOf({ managed, run }: Pick<Assignment, 'managed' | 'run'>): DriverName | undefined {
+  return managed && run ? driverOfRun(run) : undefined;
+}
+
+/** What the driver of a run spec can do. */
+export function abilitiesOf(run: Pick<Run, 'driver'>): DriverAbilities {
+  return table[driverOfRun(run)];
+}
+
+/** What the driver of an assignment can do; undefined if the agent does not run its app. */
+export function appAbilitiesOf(assignment: Pick<Assignment, 'managed' | 'run'>): DriverAbilities | undefined {
+  const driver = driverOf(assignment);
+  return driver && table[driver];
+}
+
+/** The drivers whose row passes a test. */
+export function driversThat(test: (abilities: DriverAbilities) => boolean): DriverName[] {
+  return driverNames.filter((driver) => test(table[driver]));
+}

@@ -1,0 +1,39 @@
+// The IPv4 subnets and addresses of this machine.
+import { createSocket } from 'node:dgram';
+import { readFile } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
+import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
+
+/** Subnets that the host has routes to or addresses in. */
+export async function hostSubnets(): Promise<Subnet[]> {
+  const found: Subnet[] = [];
+  for (const addresses of Object.values(networkInterfaces())) {
+    for (const address of addresses ?? []) {
+      const subnet = address.family === 'IPv4' && address.cidr ? parseSubnet(address.cidr) : undefined;
+      if (subnet) found.push(subnet);
+    }
+  }
+  const routes = await readFile('/proc/net/route', 'utf8').catch(() => '');
+  for (const line of routes.split('\n').slice(1)) {
+    const [, destination, , , , , , mask] = line.split('\t');
+    if (!destination || !mask) continue;
+    const prefix = littleEndian(mask).toString(2).replaceAll('0', '').length;
+    // The default route covers all addresses, but reserves none.
+    if (prefix > 0) found.push({ base: littleEndian(destination), prefix });
+  }
+  return found;
+}
+
+function littleEndian(hex: string): number {
+  return Buffer.from(hex.padStart(8, '0'), 'hex').readUInt32LE(0);
+}
+
+/** Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source. Sends nothing. */
+export function isOwnAddress(address: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4');
+    const done = (isOwn: boolean): void => void socket.close(() => resolve(isOwn));
+    socket.once('error', () => done(false));
+    socket.connect(9, address, (failed?: Error) => done(!failed && socket.address().address === address));
+  });
+}

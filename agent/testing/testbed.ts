@@ -9,7 +9,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { clusterPrefix, keyOf } from '#model/keys.ts';
 import { planReports } from '#plan/cluster/reports/reports.ts';
 import { emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
-import { recordsOf } from '#pki/ca/authority-record.ts';
+import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import { commit } from '#store/commit.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
@@ -185,7 +185,9 @@ export class Bed {
   /** Writes the record of the authorities: all generations are trusted, one signs. */
   async authorities(): Promise<void> {
     const { generations, signing } = this.authority;
-    const authorities = generations.flatMap((one) => recordsOf(one, one === signing ? 'signing' : 'published', this.clock.now()));
+    const authorities = generations.flatMap((one) =>
+      recordsOf(generationFacts(one), one === signing ? 'signing' : 'published', this.clock.now()),
+    );
     await this.put(keyOf(cluster, 'ca'), { authorities });
   }
 

@@ -12,7 +12,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { recordsOf } from '#pki/ca/authority-record.ts';
+import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { EtcdTlsCheck } from './check-etcd-tls.ts';
 
 const clusterId = 'demo';
@@ -24,7 +24,9 @@ test('etcd accepts the next CA after a start with its root; a store without TLS 
   const next = createAuthorities({ clusterId, now: Date.now() });
   for (const one of [previous, next]) await saveAuthorities(caDir, one);
   const authorities = await openCaDirectory({ caDir, clusterId, clock: systemClock, log: silentLog });
-  const both = { authorities: [...recordsOf(previous, 'signing', 0), ...recordsOf(next, 'published', 0)] };
+  const both = {
+    authorities: [...recordsOf(generationFacts(previous), 'signing', 0), ...recordsOf(generationFacts(next), 'published', 0)],
+  };
   const look = async (endpoints: readonly string[]): Promise<ReturnType<EtcdTlsCheck['current']>> => {
     authorities.apply(undefined);
     let changes = 0;

@@ -12,12 +12,9 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { type TestContext, testContext } from './testing/context.ts';
+import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { listCertificates, showCertificates } from './commands/cert/list.ts';
 import { get } from './commands/get.ts';
-import { renewCertificates, revokeCertificates } from './commands/cert/revoke.ts';
-import { verifyCertificate } from './commands/cert/verify.ts';
 
 const nowMs = Date.UTC(2026, 11, 1);
 const day = (days: number): string => timestamp(nowMs + days * 86_400_000);
@@ -82,7 +79,7 @@ const table = ({ printed }: TestContext): string[][] =>
 
 test('list shows each holder once with its state, CAs included, and what expires soon', async () => {
   const context = await cluster();
-  await listCertificates(context, {});
+  await ctl(context, 'cert', 'list');
   assert.deepEqual(
     table(context).map((cells) => cells.slice(0, 4)),
     [
@@ -96,17 +93,17 @@ test('list shows each holder once with its state, CAs included, and what expires
     ],
   );
   context.printed.out = '';
-  await listCertificates(context, { expiringMs: 30 * 86_400_000 });
+  await ctl(context, 'cert', 'list', '--expiring', '30d');
   assert.deepEqual(
     table(context).map(([holder]) => holder),
     ['service/late', 'service/old'],
   );
-  await assert.rejects(listCertificates(context, { name: 'service/wep' }), /did you mean service\/web/);
+  await assert.rejects(ctl(context, 'cert', 'list', 'service/wep'), /did you mean service\/web/);
 });
 
 test('revoke covers all valid certificates of a service, on all nodes or on one, and records the operator', async () => {
   const context = await cluster();
-  await revokeCertificates(context, { holder: 'service/web', node: 'n2' }, { reason: 'key copied', reissue: true });
+  await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n2', '--reason', 'key copied');
   assert.deepEqual(
     (await revoked(context)).map((one) => [one.fingerprint_sha256, one.node_id, one.revoked_at, one.reissue]),
     [
@@ -115,7 +112,7 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
     ],
   );
   assert.equal(context.printed.out, 'service/web/node/n2: 2 certificates revoked; their owners get new ones\n');
-  await revokeCertificates(context, { holder: 'service/web' }, { reason: 'all', reissue: false });
+  await ctl(context, 'cert', 'revoke', 'service/web', '--reason', 'all', '--no-reissue');
   assert.deepEqual(
     (await revoked(context)).map(({ reason, reissue }) => [reason, reissue]),
     [
@@ -129,26 +126,26 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
     ['anna@ops-1', 'certificate_revoked', 'service/web', 'all', 3],
   ]);
   context.printed.out = '';
-  await showCertificates(context, print('web@n2').slice(0, 12));
+  await ctl(context, 'cert', 'show', print('web@n2').slice(0, 12));
   assert.match(context.printed.out, /^service\/web on n2\n.*state {8}revoked\n.*by anna@ops-1: all\n.*gets no new one\n$/s);
   await assert.rejects(
-    revokeCertificates(context, { holder: 'service/late' }, { reason: 'x', reissue: true }),
+    ctl(context, 'cert', 'revoke', 'service/late', '--reason', 'x'),
     (error) => error instanceof PhotonError && error.code === 'not_found',
   );
 });
 
 test('revoke covers all certificates of a node, or one by its fingerprint, even without a record of it', async () => {
   const context = await cluster();
-  await revokeCertificates(context, { node: 'n1' }, { reason: 'stolen disk', reissue: true });
+  await ctl(context, 'cert', 'revoke', '--node', 'n1', '--reason', 'stolen disk');
   assert.deepEqual((await revoked(context)).map((one) => one.subject).sort(), ['node/n1', 'service/old', 'service/web'].map(subject));
   assert.match(context.printed.err, /was stolen, use --no-reissue/);
   const stray = 'f'.repeat(64);
-  await revokeCertificates(context, { fingerprint: `sha256:${stray.toUpperCase()}` }, { reason: 'not on record', reissue: true });
+  await ctl(context, 'cert', 'revoke', '--fingerprint', `sha256:${stray.toUpperCase()}`, '--reason', 'not on record');
   const found = (await revoked(context)).find(({ fingerprint_sha256 }) => fingerprint_sha256 === stray);
   assert.deepEqual([found?.subject, found?.until, found?.node_id], [subject('certificate/unknown'), day(3000), undefined]);
   assert.equal(found?.reissue, false, 'who made it gets no real one for it');
   await assert.rejects(
-    revokeCertificates(context, { fingerprint: print('w').slice(0, 2) }, { reason: 'x', reissue: true }),
+    ctl(context, 'cert', 'revoke', '--fingerprint', print('w').slice(0, 2), '--reason', 'x'),
     /fingerprint 77\w* matches \d certificates in cluster demo/,
   );
 });
@@ -163,20 +160,20 @@ test('revoke --no-reissue also revokes a certificate that is issued at the same 
     return audit.commit(group, acts);
   };
   const racing = { ...context, audit: { ...audit, commit, close: () => audit.close() } };
-  await revokeCertificates(racing, { holder: 'service/web' }, { reason: 'stolen', reissue: false });
+  await ctl(racing, 'cert', 'revoke', 'service/web', '--reason', 'stolen', '--no-reissue');
   assert.ok((await revoked(context)).some(({ fingerprint_sha256 }) => fingerprint_sha256 === print('newest')));
 });
 
 test('renew revokes after some minutes, so that owners get replacements first, and allows reissue again', async () => {
   const context = await cluster();
-  await revokeCertificates(context, { holder: 'service/web', node: 'n1' }, { reason: 'x', reissue: false });
-  await assert.rejects(renewCertificates(context, { holder: 'service/web' }), /no controller of cluster demo is running/);
+  await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n1', '--reason', 'x', '--no-reissue');
+  await assert.rejects(ctl(context, 'cert', 'renew', 'service/web'), /no controller of cluster demo is running/);
   assert.equal((await revoked(context)).length, 1, 'without a controller that signs, nothing is revoked');
   const controller = { controller_id: 'c-1', name: 'ops', api: ['https://10.0.0.1:8443'], ca_ids: ['issuing'], version: '1' };
   await putAs(context, keyOf('demo', 'controller', 'c-1'), controller);
-  await renewCertificates(context, { holder: 'service/web', node: 'n1' });
+  await ctl(context, 'cert', 'renew', 'service/web', '--node', 'n1');
   assert.match(context.printed.out, /1 certificate renewed; the old ones stay revoked, and their owners get new ones again\n$/);
-  await renewCertificates(context, { holder: 'service/web' });
+  await ctl(context, 'cert', 'renew', 'service/web');
   assert.match(context.printed.out, /revoked from 2026-12-01T00:10:00\.000Z on\n$/);
   context.printed.out = '';
   await get(context, 'revoked-certificate', []);
@@ -193,7 +190,7 @@ test('renew revokes after some minutes, so that owners get replacements first, a
     ],
   );
   context.printed.out = '';
-  await listCertificates(context, { name: 'web' });
+  await ctl(context, 'cert', 'list', 'web');
   assert.deepEqual(
     table(context).map((cells) => cells[2]),
     ['revoked', 'due'],
@@ -212,15 +209,15 @@ test('verify checks a certificate as a peer does, and shows the reason', async (
     await writeFile(caFile, authorities.root.certPem);
     const verdict = async (): Promise<string> => {
       context.printed.out = '';
-      const code = await verifyCertificate(context, file, { caFile });
+      const code = await ctl(context, 'cert', 'verify', file, '--roots', caFile);
       return `${code} ${context.printed.out}`;
     };
     assert.match(await verdict(), /^0 accepted: spiffe:\/\/photoncloud\/demo\/service\/web, until 2027-03-01T/);
-    await revokeCertificates(context, { fingerprint: leaf.fingerprintSha256 }, { reason: 'x', reissue: true });
+    await ctl(context, 'cert', 'revoke', '--fingerprint', leaf.fingerprintSha256, '--reason', 'x');
     assert.match(await verdict(), /^1 refused: revoked: the certificate [0-9a-f]{64} of /);
     await writeFile(file, leaf.certPem);
     assert.match(await verdict(), /^1 refused: issuer_missing: /);
-    await assert.rejects(verifyCertificate(context, file, {}), /no running controller of cluster demo/);
+    await assert.rejects(ctl(context, 'cert', 'verify', file), /no running controller of cluster demo/);
   } finally {
     await rm(directory, { recursive: true });
   }

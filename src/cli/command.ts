@@ -1,11 +1,11 @@
 // Shared parts of the command line definitions.
-import { Argument, Option as TypedOption } from '@commander-js/extra-typings';
+import { Argument, InvalidArgumentError, Option as TypedOption } from '@commander-js/extra-typings';
 import { type Command, Option } from 'commander';
 import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/kinds.ts';
 import type { Context, StoreContext } from './context.ts';
 import { parseDuration } from '#model/duration.ts';
-import { parseWholeIds } from '#ops/records/kinds.ts';
+import { idOf } from '#ops/records/kinds.ts';
 
 const defaultWait = '5m';
 
@@ -30,6 +30,12 @@ export function waitFlag() {
     .argParser((text) => parseDuration(text, '--wait'));
 }
 
+/** Parses the value of an option that counts something. */
+export function positiveNumber(value: string): number {
+  if (!/^[1-9][0-9]{0,8}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 1.');
+  return Number(value);
+}
+
 export type Verb = (context: Context, args: string[], options: Record<string, unknown>) => Promise<number>;
 
 /** The store to use if the operator names none. */
@@ -41,11 +47,6 @@ export type Run = (verb: Verb, storeOf?: StoreOf) => (...given: unknown[]) => Pr
 /** A verb for the whole store instead of one cluster. */
 export type StoreVerb = (context: StoreContext, args: string[], options: Record<string, unknown>) => Promise<number>;
 export type RunOnStore = (verb: StoreVerb) => (...given: unknown[]) => Promise<void>;
-
-/** The id from an argument such as `web` or `service/web`. */
-export function idOf(kind: Kind, argument = ''): string {
-  return parseWholeIds(kind, argument).join('/');
-}
 
 /** Makes a verb that takes the id of one record. */
 export function about(kind: Kind, verb: (context: Context, id: string, options: Record<string, unknown>) => Promise<number>): Verb {

@@ -5,10 +5,9 @@ import type { Condition, Node, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseManifests } from './apply/manifest.ts';
-import { type TestContext, testContext } from './testing/context.ts';
+import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { get } from './commands/get.ts';
-import { cordonNode, drainNode, uncordonNode } from './commands/node/cordon.ts';
 import { planChanges } from './apply/write.ts';
 
 const nodeKey = keyOf('demo', 'node', 'n');
@@ -63,7 +62,7 @@ interface Waiting {
 /** Starts a drain with --wait. */
 async function draining(context: TestContext, waitMs = 600_000): Promise<Waiting> {
   let code: number | undefined;
-  void drainNode(context, 'n', { waitMs }).then((ended) => (code = ended));
+  void ctl(context, 'node', 'drain', 'n', '--wait', `${waitMs}ms`).then((ended) => (code = ended));
   await context.clock.advance(1000);
   return { code: () => code, said: () => context.printed.out.trimEnd().split('\n').at(-1) ?? '' };
 }
@@ -71,29 +70,29 @@ async function draining(context: TestContext, waitMs = 600_000): Promise<Waiting
 test('cordon, uncordon and drain change only the intent, and report if it is already set', async () => {
   const context = testContext();
   await putAs(context, nodeKey, plain);
-  assert.equal(await cordonNode(context, 'n'), 0);
+  assert.equal(await ctl(context, 'node', 'cordon', 'n'), 0);
   assert.deepEqual(await nodeOf(context), { ...plain, intent: 'cordoned' });
-  await cordonNode(context, 'n');
+  await ctl(context, 'node', 'cordon', 'n');
   assert.match(context.printed.out, /node\/n cordoned: it gets no new instances\nnode\/n is cordoned already\n$/);
-  await uncordonNode(context, 'n');
+  await ctl(context, 'node', 'uncordon', 'n');
   assert.deepEqual(await nodeOf(context), plain);
-  assert.equal(await drainNode(context, 'n', {}), 0);
+  assert.equal(await ctl(context, 'node', 'drain', 'n'), 0);
   assert.deepEqual(await nodeOf(context), { ...plain, intent: 'draining' });
   const json = testContext({ output: 'json' });
   await putAs(json, nodeKey, plain);
-  await drainNode(json, 'n', {});
+  await ctl(json, 'node', 'drain', 'n');
   assert.deepEqual(JSON.parse(json.printed.out), { kind: 'node', id: 'n', changed: true, mod_revision: 3 });
-  await assert.rejects(cordonNode(context, 'm'), (error) => error instanceof PhotonError && error.code === 'not_found');
+  await assert.rejects(ctl(context, 'node', 'cordon', 'm'), (error) => error instanceof PhotonError && error.code === 'not_found');
 });
 
 test('uncordon removes a draining state written by hand, but not the mark of the controller', async () => {
   const context = testContext();
   await putAs(context, nodeKey, { ...plain, state: 'draining' });
-  await uncordonNode(context, 'n');
+  await ctl(context, 'node', 'uncordon', 'n');
   assert.deepEqual(await nodeOf(context), plain);
   const marked: Node = { ...plain, state: 'draining', intent: 'draining', conditions: [underWay] };
   await putAs(context, nodeKey, marked);
-  await uncordonNode(context, 'n');
+  await ctl(context, 'node', 'uncordon', 'n');
   const { intent: _intent, ...rest } = marked;
   assert.deepEqual(await nodeOf(context), rest);
 });

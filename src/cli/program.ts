@@ -10,19 +10,17 @@ import { systemRandom } from '#platform/random.ts';
 import { version } from '#platform/version.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
-import { defaultServiceRange } from '#model/service-range.ts';
 import { topics } from '#plan/doctor/doctor.ts';
-import { exposure } from '#plan/store/store-tls.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
-import { addCertVerbs, caOptions, readCaOptions } from './commands/cert/ca-options.ts';
+import { addCertCommands } from './commands/cert/index.ts';
 import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
-import { allKinds } from '#ops/records/kinds.ts';
-import { addAuditVerbs, addNodeVerbs } from './commands/node/index.ts';
+import { allKinds, idOf } from '#ops/records/kinds.ts';
+import { addAuditVerbs, addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreVerbs, explainDenied } from './commands/store/index.ts';
-import { type Action, about, collect, composeOptions, idOf, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
+import { type Action, about, collect, composeOptions, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
 import { apply, diff } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import type { ComposeOptions } from './commands/compose.ts';
@@ -33,7 +31,7 @@ import { type DoctorOptions, doctor, storeOfAgent, usualCaDir } from './commands
 import { edit } from './commands/edit.ts';
 import { events } from './commands/events.ts';
 import { get } from './commands/get.ts';
-import { init } from './commands/init.ts';
+import { addInitCommand } from './commands/init.ts';
 import { listJobs, runJob, stopRun } from './commands/job/index.ts';
 import { jobLogs } from './commands/job/logs.ts';
 import { explainLive, meshConnections, meshEndpoints, type MeshOptions, meshPolicies } from './commands/mesh.ts';
@@ -207,7 +205,9 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addRolloutCommands(program as unknown as TypedCommand, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
-  addNodeVerbs(program, run, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addNodeCommands(program as unknown as TypedCommand, action, () =>
+    become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))),
+  );
   addAuditVerbs(program, run);
   addLogsCommand(program as unknown as TypedCommand, action);
   addPortForwardCommand(program as unknown as TypedCommand, action);
@@ -215,7 +215,8 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addVolumeCommands(program as unknown as TypedCommand, action);
   addDebugCommand(program as unknown as TypedCommand, action, host);
   addJobVerbs(program, run);
-  addCertVerbs(program, run, host.env);
+  addCertCommands(program as unknown as TypedCommand, action, host.env);
+  addInitCommand(program as unknown as TypedCommand, action, host.env);
   addClusterVerbs(program, run, host.env);
   addMeshVerbs(program, run, host);
   addDoctor(program, run, host);
@@ -365,28 +366,6 @@ function addJobVerbs(program: Command, run: Run): void {
 }
 
 function addClusterVerbs(program: Command, run: Run, env: Host['env']): void {
-  caOptions(
-    program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
-  )
-    .addOption(new Option('--environment <name>', 'dev, stg, prod or test; determines the defaults of the mesh').makeOptionMandatory())
-    .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
-    .option('--write-config <file>', 'new configuration file for photoncloud-ctl')
-    .option('--store-dir <dir>', 'also create an embedded store in this directory, for the address in --endpoints')
-    .option('--out <dir>', 'directory for the files of etcd members, if they lack certificates', './etcd-tls')
-    .option('--insecure', `accept a store without TLS that other machines can reach: ${exposure}`, false)
-    .action(
-      run(async (context, _args, { environment, serviceRange, writeConfig, storeDir, out, insecure, ...options }) =>
-        init(context, {
-          ...(await readCaOptions(options, env)),
-          environment: String(environment),
-          ...(typeof serviceRange === 'string' && { serviceRange }),
-          ...(typeof writeConfig === 'string' && { writeConfig }),
-          ...(typeof storeDir === 'string' && { storeDir }),
-          out: String(out),
-          insecure: insecure === true,
-        }),
-      ),
-    );
   program
     .command('status')
     .description('show nodes, services and problems')

@@ -14,6 +14,14 @@ export { waitGone, waitServices } from './wait/services.ts';
 // Jobs and stacks
 
 // Nodes and certificates
+export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
+export { findCertificates, listCertificates } from './certificates/inventory.ts';
+export { renewCertificates, revokeCertificates } from './certificates/revoke.ts';
+export { verifyCertificate } from './certificates/verify.ts';
+export { deleteNode, leaveNode } from './nodes/delete.ts';
+export { cordonNode, drainNode, uncordonNode, waitDrained } from './nodes/intent.ts';
+export { createToken, revokeToken } from './nodes/tokens.ts';
+export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 
 // Policies and audit
 

@@ -35,6 +35,12 @@ export async function* stream<E, R>(
   }
 }
 
+/** A sentence for the operator. The operation continues. */
+export interface WarningEvent {
+  type: 'warning';
+  message: string;
+}
+
 /** The store has stopped answering, or answers again. The operation waits for it. */
 export interface StoreEvent {
   type: 'store';

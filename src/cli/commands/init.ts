@@ -4,6 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import type { Command } from '@commander-js/extra-typings';
 import { stringify } from 'smol-toml';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { encodeRecord } from '#model/entry.ts';
@@ -15,12 +16,17 @@ import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { exposedEndpoint, exposure } from '#plan/store/store-tls.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { Context } from '#cli/context.ts';
-import { type CaOptions, type Generation, nextGeneration } from './cert/ca-generation.ts';
-import { renderData } from '#cli/output/result.ts';
+import { type CaOptions, type Generation, nextGeneration, recordGeneration } from './cert/ca-generation.ts';
+import { printResult } from '#cli/output/result.ts';
 import { lacksOf } from './store/members.ts';
 import { storeFlags, withNewStore } from './store/new-store.ts';
-import { createCa, generationFields, printGeneration } from './cert/ca.ts';
+import { generationFields, printGeneration } from './cert/ca.ts';
+import { defaultServiceRange } from '#model/service-range.ts';
+import type { Action } from '#cli/command.ts';
+import type { Environment } from '#cli/options.ts';
+import { caOptions, readCaOptions } from './cert/ca-options.ts';
 
 export interface InitOptions extends CaOptions {
   environment: string;
@@ -36,6 +42,21 @@ export interface InitOptions extends CaOptions {
   insecure: boolean;
 }
 
+/** Adds `init`. */
+export function addInitCommand(program: Command, action: Action, env: Environment): void {
+  caOptions(
+    program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
+  )
+    .requiredOption('--environment <name>', 'dev, stg, prod or test; determines the defaults of the mesh')
+    .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
+    .option('--write-config <file>', 'new configuration file for photoncloud-ctl')
+    .option('--store-dir <dir>', 'also create an embedded store in this directory, for the address in --endpoints')
+    .option('--out <dir>', 'directory for the files of etcd members, if they lack certificates', './etcd-tls')
+    .option('--insecure', `accept a store without TLS that other machines can reach: ${exposure}`, false)
+    .action(action(async (context, options) => init(context, { ...options, ...(await readCaOptions(options, env)) })));
+}
+
+/** Creates the cluster. Returns 1 if the store's members need certificates first, or if its permissions are wrong. */
 export async function init(context: Context, options: InitOptions): Promise<number> {
   const { endpoints, connection } = context;
   const { storeDir, writeConfig } = options;
@@ -91,7 +112,11 @@ function newCluster({ clusterId, clock, endpoints }: Context, { environment, ser
 async function writeRecords(context: Context, options: InitOptions, record: ClusterMeta): Promise<Generation | undefined> {
   const { store, clusterId } = context;
   const write = { key: keyOf(clusterId, 'cluster'), value: encodeRecord(record), expect: 0 };
-  if ((await store.get(keyOf(clusterId, 'ca'))).kv === undefined) return createCa(context, options, [write]);
+  if ((await store.get(keyOf(clusterId, 'ca'))).kv === undefined) {
+    const generation = await nextGeneration(context, options, []);
+    await recordGeneration(generation, (facts) => writeFirstCa(context, facts, [write]));
+    return generation;
+  }
   await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
   return undefined;
 }
@@ -137,14 +162,12 @@ function printCluster(
   record: ClusterMeta,
   { generation, configFile }: { generation: Generation | undefined; configFile: string | undefined },
 ): void {
-  const { output, terminal } = context;
-  if (output === 'json' || output === 'yaml') {
-    terminal.out(renderData(output, { kind: 'ClusterMeta', ...record, ...(generation && generationFields(generation)) }));
-    return;
-  }
-  terminal.out(`cluster ${record.cluster_id} (${record.environment}) created, uid ${record.uid}\n`);
-  if (generation) printGeneration(context, generation);
-  if (configFile !== undefined) terminal.out(`  configuration   ${configFile}\n`);
+  const { terminal } = context;
+  printResult(context, { kind: 'ClusterMeta', ...record, ...(generation && generationFields(generation)) }, () => {
+    terminal.out(`cluster ${record.cluster_id} (${record.environment}) created, uid ${record.uid}\n`);
+    if (generation) printGeneration(context, generation);
+    if (configFile !== undefined) terminal.out(`  configuration   ${configFile}\n`);
+  });
 }
 
 async function refuseExisting({ store, clusterId, endpoints }: Context): Promise<void> {

@@ -31,6 +31,11 @@ export function printChange(context: Context, result: Changed, texts: { done: st
   printResult(context, result, ({ kind, id, changed }) => context.terminal.out(`${kind}/${id} ${changed ? texts.done : texts.already}\n`));
 }
 
+/** Prints the warnings of a result to stderr, in every format. */
+export function printWarnings({ terminal }: Pick<StoreContext, 'terminal'>, { warnings = [] }: { warnings?: readonly string[] }): void {
+  for (const warning of warnings) terminal.err(`${visible(warning)}\n`);
+}
+
 /** Runs an operation that reports progress: passes each event to `print`, and returns the result. */
 export async function follow<E, R>(operation: AsyncGenerator<E, R>, print: (event: E) => void): Promise<R> {
   for (;;) {

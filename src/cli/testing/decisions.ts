@@ -7,7 +7,7 @@ import { planCluster } from '#plan/cluster/cluster.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 import { memoryOfRecords } from '#plan/why/why.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
-import { drainProgress } from '#cli/commands/node/drain-progress.ts';
+import { drainProgress } from '#ops/nodes/drain-progress.ts';
 import { exitCodeOfRun, runProgress } from '#cli/commands/job/progress.ts';
 import { status } from '#cli/commands/status.ts';
 import { why } from '#cli/commands/why.ts';

@@ -4,6 +4,7 @@ import { type Entry, encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
+import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -37,6 +38,13 @@ function validOf<K extends Kind>(found: Found, kind: K, ids: readonly string[]):
     where: nameOf(kind, ids),
     next: `Fix it first: photoncloud-ctl edit ${kind} ${ids.join('/')}`,
   });
+}
+
+/** Validates a record that is made from the input of an operation. Throws `invalid_argument`. */
+export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): RecordByKind[K] {
+  const result = validateRecord(kind, record, { unknownFields: 'refuse' });
+  if (result.ok) return result.record;
+  throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
 }
 
 /** Changes a record with its audit record; may call `change` several times. Throws `not_found` or `invalid_record`. */

@@ -79,6 +79,11 @@ export function parseWholeIds(kind: Kind, argument: string): string[] {
   throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, { expected: spelledIds(kind) });
 }
 
+/** The id of one record from a text such as `web` or `service/web`. Throws `invalid_argument`. */
+export function idOf(kind: Kind, argument = ''): string {
+  return parseWholeIds(kind, argument).join('/');
+}
+
 /** The name of a record in messages: `service/creditservice`. */
 export function nameOf(kind: Kind, ids: readonly string[]): string {
   return [kind, ...ids].join('/');

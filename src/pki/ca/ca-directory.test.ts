@@ -8,7 +8,7 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type CaDirectory, openCaDirectory } from './ca-directory.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from './authority.ts';
-import { firstRecord, recordsOf } from './authority-record.ts';
+import { firstRecord, generationFacts, recordsOf } from './authority-record.ts';
 
 const clusterId = 'demo';
 const dayMs = 86_400_000;
@@ -39,7 +39,9 @@ test('signs only with the CA that the store names, once the record is known', as
   const { directory, changes } = await opened(first, second);
   assert.throws(() => directory.signing(), { code: 'store_unreachable' });
   assert.throws(() => directory.bundlePem(), { code: 'store_unreachable' });
-  const record = { authorities: [...recordsOf(first, 'signing', 0), ...recordsOf(second, 'published', 0)] };
+  const record = {
+    authorities: [...recordsOf(generationFacts(first), 'signing', 0), ...recordsOf(generationFacts(second), 'published', 0)],
+  };
   directory.apply(record);
   directory.apply(structuredClone(record));
   assert.equal(changes(), 1);
@@ -49,8 +51,8 @@ test('signs only with the CA that the store names, once the record is known', as
   assert.equal(directory.rootOf(directory.signing()).caId, first.root.caId);
   directory.apply({
     authorities: [
-      ...recordsOf(first, 'retired', 0).map((one) => ({ ...one, state: 'retired' as const })),
-      ...recordsOf(second, 'signing', 0),
+      ...recordsOf(generationFacts(first), 'retired', 0).map((one) => ({ ...one, state: 'retired' as const })),
+      ...recordsOf(generationFacts(second), 'signing', 0),
     ],
   });
   assert.equal(directory.signing().caId, second.issuing.caId);

@@ -7,13 +7,14 @@ import { PhotonError } from '#model/errors.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { AuthorityRecord } from '#plan/security/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
+import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
 import { readCertificate } from '#pki/x509/certificate.ts';
 import type { Context } from '#cli/context.ts';
 
 export interface CaOptions {
   caDir: string;
   /** File for the key of the root; by default next to the CA directory, which controllers copy. */
-  rootOut?: string;
+  rootOut?: string | undefined;
   /** Encrypts the private keys; undefined leaves them unencrypted. */
   passphrase?: string | undefined;
 }
@@ -53,9 +54,12 @@ export async function nextGeneration(
 }
 
 /** Runs `write`, which adds the generation to the store. If the write certainly failed, removes the files of a new generation. */
-export async function removeOnFailure<T>({ dir, found, rootKey }: Generation, write: () => Promise<T>): Promise<T> {
+export async function recordGeneration<T>(
+  { authorities, dir, found, rootKey }: Generation,
+  write: (facts: GenerationFacts) => Promise<T>,
+): Promise<T> {
   try {
-    return await write();
+    return await write(generationFacts(authorities));
   } catch (thrown) {
     const unsure = thrown instanceof PhotonError && thrown.class === 'retryable';
     if (!found && !unsure) for (const path of [dir, rootKey]) if (path !== undefined) await rm(path, { recursive: true, force: true });

@@ -1,12 +1,12 @@
-// Command line definitions of `cert list`, `show`, `revoke`, `renew` and `verify`.
-import { type Command, Option } from 'commander';
-import { PhotonError } from '#model/errors.ts';
+// Command line definitions of `cert`.
+import { type Command, Option } from '@commander-js/extra-typings';
 import { parseDuration } from '#model/duration.ts';
-import { parseWholeIds } from '#ops/records/kinds.ts';
-import type { Run } from '#cli/command.ts';
-import { listCertificates, showCertificates } from './list.ts';
-import { type CertificateSelector, renewCertificates, revokeCertificates } from './revoke.ts';
-import { verifyCertificate } from './verify.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Action } from '#cli/command.ts';
+import type { Environment } from '#cli/options.ts';
+import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';
+import { caOptions, readCaOptions } from './ca-options.ts';
+import { list, renew, revoke, show, verify } from './certificates.ts';
 
 function withinMs(text: string): number {
   // A number without a unit would mean seconds, which are useless here.
@@ -15,63 +15,46 @@ function withinMs(text: string): number {
   return parseDuration(text, '--expiring');
 }
 
-export function addCertificateVerbs(cert: Command, run: Run): void {
+/** Adds `cert` and its commands. */
+export function addCertCommands(program: Command, action: Action, env: Environment): void {
+  const cert = program.command('cert').description('manage certificates and the CA');
   cert
     .command('list [holder]')
     .description('list certificates and CAs, with holder and expiry')
-    .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d')
-    .action(
-      run((context, [name], { expiring }) =>
-        listCertificates(context, {
-          ...(name !== undefined && { name }),
-          ...(typeof expiring === 'string' && { expiringMs: withinMs(expiring) }),
-        }),
-      ),
-    );
+    .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d', withinMs)
+    .action(action((context, name, { expiring }) => list(context, { name, expiringMs: expiring })));
   cert
     .command('show <certificate>')
     .description('show all details of certificates, previous ones included: service/NAME, node/ID, or a fingerprint')
-    .action(run((context, [name = '']) => showCertificates(context, name)));
+    .action(action((context, name) => show(context, name)));
   cert
     .command('revoke [holder]')
     .description('revoke certificates; their owners get new ones')
     .option('--node <node>', 'only certificates on this node; without a holder, those of the node and all its services')
     .addOption(new Option('--fingerprint <sha256>', 'only this certificate').conflicts('node'))
-    .addOption(new Option('--reason <text>', 'reason for the revocation').makeOptionMandatory())
+    .requiredOption('--reason <text>', 'reason for the revocation')
     .option('--no-reissue', 'issue no new certificates to their owners')
-    .action(
-      run((context, [holder], { fingerprint, node, reason, reissue }) =>
-        revokeCertificates(context, whoseOf(holder, { fingerprint, node }), { reason: String(reason), reissue: reissue !== false }),
-      ),
-    );
+    .action(action((context, holder, options) => revoke(context, { holder, ...options })));
   cert
     .command('renew <holder>')
     .description('replace certificates, and revoke the old ones ten minutes later; undoes --no-reissue for services')
     .option('--node <node>', 'only on this node')
-    .action(run((context, [holder], { node }) => renewCertificates(context, whoseOf(holder, { node }))));
+    .action(action((context, holder, { node }) => renew(context, { holder, node })));
   cert
     .command('verify <file>')
     .description('check a PEM certificate with its chain as a peer would; exit code 1 if it is refused')
-    .option('--ca-file <bundle>', 'roots to trust instead of those of the cluster')
-    .action(run((context, [file = ''], { caFile }) => verifyCertificate(context, file, { ...(typeof caFile === 'string' && { caFile }) })));
-}
-
-function whoseOf(holder: string | undefined, { fingerprint, node }: Record<string, unknown>): CertificateSelector {
-  const [kind = '', id = '', ...more] = holder?.split('/') ?? [];
-  const isHolder = (kind === 'service' || kind === 'node') && id !== '' && more.length === 0;
-  const named = [holder, fingerprint].filter((one) => one !== undefined).length;
-  if ((holder !== undefined && !isHolder) || named > 1 || (named === 0 && node === undefined)) {
-    throw new PhotonError(
-      'invalid_argument',
-      holder === undefined ? 'no certificate was specified' : `${JSON.stringify(holder)} is not a holder`,
-      {
-        expected: 'service/NAME or node/ID, --node ID, or --fingerprint SHA256',
-      },
+    .option('--roots <file>', 'roots to trust instead of those of the cluster')
+    .action(action((context, file, { roots }) => verify(context, file, roots)));
+  caOptions(cert.command('init').description('create the CA of a cluster that has none')).action(
+    action(async (context, options) => initCa(context, await readCaOptions(options, env))),
+  );
+  caOptions(cert.command('rotate-ca').description('replace the CA without interrupting calls'))
+    .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))
+    .option('--finish', 'start the next step without waiting for lost nodes')
+    .action(
+      action(async (context, options) => {
+        if (options.status) return showRotation(context);
+        return options.finish ? finishRotation(context) : rotateCa(context, await readCaOptions(options, env));
+      }),
     );
-  }
-  return {
-    ...(holder !== undefined && { holder }),
-    ...(typeof node === 'string' && { node: parseWholeIds('node', node)[0] ?? '' }),
-    ...(typeof fingerprint === 'string' && { fingerprint }),
-  };
 }

@@ -1,101 +1,106 @@
-// Command line definitions of `node` and `audit`.
-import { type Command, InvalidArgumentError } from 'commander';
+// Command line definitions of `node`, and the commands that drain and remove nodes.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { count } from '#model/count.ts';
 import { parseDuration } from '#model/duration.ts';
-import { newNodeOptions } from './join-target.ts';
-import { about, type Run, waitMs, waitOption } from '#cli/command.ts';
-import { listAudit, verifyAudit } from '#cli/commands/audit/index.ts';
+import { exitCodes } from '#model/errors.ts';
+import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
+import { cordonNode, type DrainStarted, drainNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
+import type { Wait } from '#ops/wait/rows.ts';
+import { type Action, idArgument, positiveNumber, type Run, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
-import { deleteNode, leaveNode } from './delete.ts';
-import { approveMachine, listPending, rejectMachine } from './approve.ts';
-import { cordonNode, drainNode, uncordonNode } from './cordon.ts';
-import { createToken, revokeToken } from './token.ts';
+import type { Context } from '#cli/context.ts';
+import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { addJoinCommands, listPending } from './join.ts';
+import type { Command as UntypedCommand } from 'commander';
+import { listAudit, verifyAudit } from '#cli/commands/audit/index.ts';
 
-/** `join`: runs photoncloud-agent join. */
-export function addNodeVerbs(program: Command, run: Run, join: () => Promise<void>): void {
-  const node = program.command('node').description('add, drain and remove machines');
-  node
+/** Adds `node` and its commands. `join` runs photoncloud-agent join. */
+export function addNodeCommands(program: Command, action: Action, join: () => Promise<void>): void {
+  const parent = program.command('node').description('add, drain and remove machines');
+  parent
     .command('list')
     .description('list the nodes')
     .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
     .action(
-      run((context, _args, { pending }) =>
-        pending === undefined ? get(context, 'node', []) : listPending(context, typeof pending === 'string' ? pending : undefined),
+      action((context, { pending }) =>
+        pending === undefined ? get(context, 'node', []) : listPending(context, pending === true ? undefined : pending),
       ),
     );
-  addTokenVerbs(node, run);
-  node
-    .command('join [arguments...]')
-    .description('join this machine to the cluster, with the arguments of photoncloud-agent join')
-    .helpOption(false)
-    .allowUnknownOption()
-    .action(join);
-  grantOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).action(
-    run(about('waiting-machine', (context, machine, options) => approveMachine(context, machine, newNodeOptions(options)))),
+  addJoinCommands(parent, action, join);
+  const command = (name: string, description: string) =>
+    parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
+  command('cordon', 'keep new instances away from a node; running ones stay').action(
+    action(async (context, node) => {
+      printChange(context, await cordonNode(context, { node }), {
+        done: 'cordoned: it gets no new instances',
+        already: 'is cordoned already',
+      });
+      return exitCodes.done;
+    }),
   );
-  node
-    .command('reject <machine>')
-    .description('reject a machine that asks to join')
-    .action(run(about('waiting-machine', (context, machine) => rejectMachine(context, machine))));
-  node
-    .command('cordon <node>')
-    .description('keep new instances away from a node; running ones stay')
-    .action(run(about('node', (context, name) => cordonNode(context, name))));
-  node
-    .command('uncordon <node>')
-    .description('end a cordon or a drain')
-    .action(run(about('node', (context, name) => uncordonNode(context, name))));
-  node
-    .command('drain <node>')
-    .description('move the instances of a node elsewhere; replacements start first')
-    .addOption(waitOption())
-    .action(run(about('node', (context, name, { wait }) => drainNode(context, name, waitMs(wait)))));
-  node
-    .command('leave <node>')
-    .description('drain a node, wait until it is empty, revoke its certificates, and delete it')
-    .option('--wait <timeout>', 'how long to wait until it is empty', '5m')
-    .action(run(about('node', (context, name, { wait }) => leaveNode(context, name, { waitMs: parseDuration(String(wait), '--wait') }))));
-  node
-    .command('delete <node>')
-    .description('revoke the certificates of a node, and delete it')
+  command('uncordon', 'end a cordon or a drain').action(
+    action(async (context, node) => {
+      printChange(context, await uncordonNode(context, { node }), { done: 'active again', already: 'is active already' });
+      return exitCodes.done;
+    }),
+  );
+  command('drain', 'move the instances of a node elsewhere; replacements start first')
+    .addOption(waitFlag())
+    .action(action((context, node, { wait }) => drain(context, node, wait)));
+  command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
+    .addOption(
+      new Option('--wait <timeout>', 'how long to wait until it is empty')
+        .argParser((text) => parseDuration(text, '--wait'))
+        .default(300_000, '"5m"'),
+    )
+    .action(action((context, node, { wait }) => leave(context, node, wait)));
+  command('delete', 'revoke the certificates of a node, and delete it')
     .option('--force', 'even if its agent is running, or it has instances or data', false)
-    .action(run(about('node', (context, name, { force }) => deleteNode(context, name, { force: force === true }))));
-}
-
-/** Adds the options for the node that a machine becomes. */
-function grantOptions(command: Command): Command {
-  return command
-    .option('--node <id>', 'id of the new node')
-    .option('--roles <roles>', 'roles of the new node, separated by commas')
-    .option('--labels <labels>', 'labels of the new node, such as zone=a,disk=ssd')
-    .option('--replace', 'replace a node that joined before and is not running', false);
-}
-
-function positive(value: string): number {
-  if (!/^[1-9][0-9]{0,8}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 1.');
-  return Number(value);
-}
-
-function addTokenVerbs(node: Command, run: Run): void {
-  const token = node.command('token').description('manage join tokens');
-  grantOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
-    .option('--ttl <duration>', 'how long the token is valid', '1h')
-    .option('--uses <number>', 'how many machines can join with the token', positive, 1)
     .action(
-      run((context, _args, { ttl, uses, ...options }) =>
-        createToken(context, { ...newNodeOptions(options), ttlMs: parseDuration(String(ttl), '--ttl'), uses: Number(uses) }),
-      ),
+      action(async (context, node, { force }) => {
+        printDeleted(context, await deleteNode(context, { node, force }));
+        return exitCodes.done;
+      }),
     );
-  token
-    .command('list')
-    .description('list the tokens, without their secrets')
-    .action(run((context) => get(context, 'join-token', [])));
-  token
-    .command('revoke <token>')
-    .description('revoke a token, so that no more machines can join with it')
-    .action(run(about('join-token', (context, id) => revokeToken(context, id))));
 }
 
-export function addAuditVerbs(program: Command, run: Run): void {
+const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
+
+async function drain(context: Context, node: string, timeoutMs: number | undefined): Promise<number> {
+  const started = await drainNode(context, { node });
+  printResult(context, started, () => context.terminal.out(drainText(started)));
+  printWarnings(context, started);
+  return timeoutMs === undefined ? exitCodes.done : showWait(context, waitDrained(context, { node, timeoutMs }), timeoutMs);
+}
+
+async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
+  const leaving = leaveNode(context, { node, timeoutMs });
+  let deleted: NodeDeleted | undefined;
+  async function* wait(): Wait {
+    for (let next = await leaving.next(); ; next = await leaving.next()) {
+      if (next.done) {
+        if (next.value.outcome === 'done') deleted = next.value;
+        return next.value;
+      }
+      if (next.value.type === 'draining') {
+        progressContext(context).terminal.out(drainText(next.value));
+        printWarnings(context, next.value);
+      } else yield next.value;
+    }
+  }
+  const code = await showWait(context, wait(), timeoutMs);
+  if (deleted) printDeleted(context, deleted);
+  else context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
+  return code;
+}
+
+function printDeleted(context: Context, result: NodeDeleted): void {
+  printResult(context, result, ({ id, revoked }) => context.terminal.out(`node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`));
+  printWarnings(context, result);
+}
+
+export function addAuditVerbs(program: UntypedCommand, run: Run): void {
   const audit = program.command('audit').description('read and verify the audit of all changes by operators and machines');
   audit
     .command('list')
@@ -104,7 +109,7 @@ export function addAuditVerbs(program: Command, run: Run): void {
     .option('--actor <actor>', 'only records of this actor, such as operator-anna@prod, token/ID or a node id')
     .option('--subject <subject>', 'only records about this subject: service/web, token/ID, a node id, …')
     .option('--action <action>', 'only this action, such as record_updated or node_joined')
-    .option('--limit <number>', 'at most this many records, the newest ones', positive)
+    .option('--limit <number>', 'at most this many records, the newest ones', positiveNumber)
     .action(run((context, _args, options) => listAudit(context, options)));
   audit
     .command('verify')

@@ -4,11 +4,11 @@ import type { RevokedCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { Write } from '#store/commit.ts';
-import type { Context } from '#cli/context.ts';
+import type { OpContext } from '#ops/context.ts';
 import { entryOf, readOne } from '#ops/records/read.ts';
 
 /** Skips certificates with an existing revocation that is at least as early and as strict. */
-export async function revocationWrites(context: Context, revoked: readonly RevokedCertificate[]): Promise<Write[]> {
+export async function revocationWrites(context: OpContext, revoked: readonly RevokedCertificate[]): Promise<Write[]> {
   const writes = await Promise.all(
     revoked.map(async (record): Promise<Write[]> => {
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);

@@ -6,13 +6,9 @@ import type { AuditRecord, JoinToken, Node, RevokedCertificate, WaitingMachine }
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { newNodeOptions } from './join-target.ts';
-import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { deleteNode, leaveNode } from './delete.ts';
-import { approveMachine, listPending, rejectMachine } from './approve.ts';
 import { status } from '#cli/commands/status.ts';
-import { createToken, revokeToken } from './token.ts';
 
 const [rootPrint, issuingPrint] = ['a'.repeat(64), 'b'.repeat(64)];
 const since = '2026-11-30T00:00:00Z';
@@ -23,7 +19,6 @@ const authorities = [
   { ca_id: 'issuing', role: 'issuing', root_id: 'root', fingerprint_sha256: issuingPrint, state: 'signing', not_after: expires, since },
 ];
 const controller = (id: string, api: string[], caId = 'issuing') => ({ controller_id: id, api, ca_ids: [caId], version: '0.1.0' });
-const anybody = { roles: [], labels: {}, replace: false };
 
 async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
   const context = testContext(options);
@@ -54,8 +49,8 @@ const refused = (code: string, explanation: RegExp) => (error: unknown) =>
 
 test('a token comes with one command to run; the store has only the hash of its secret', async () => {
   const context = await cluster();
-  const options = { ...newNodeOptions({ roles: 'worker,ingress', labels: 'zone=a,disk=ssd' }), ttlMs: 3_600_000, uses: 3 };
-  assert.equal(await createToken(context, options), 0);
+  const flags = ['--roles', 'worker,ingress', '--labels', 'zone=a,disk=ssd', '--uses', '3'];
+  assert.equal(await ctl(context, 'node', 'token', 'create', ...flags), 0);
   const [, id = '', secret = ''] =
     /^photoncloud-agent join https:\/\/10\.0\.0\.2:8443 --token ([a-z0-9]{10})\.([\w-]{43}) --ca-fingerprint sha256:a{64}\n$/.exec(
       context.printed.out,
@@ -72,8 +67,8 @@ test('a token comes with one command to run; the store has only the hash of its 
   });
   for (const prefix of ['photoncloud/', 'deployer/'])
     for (const { value } of (await context.store.list(prefix)).kvs) assert.ok(!value.includes(secret));
-  await revokeToken(context, id);
-  await revokeToken(context, id);
+  await ctl(context, 'node', 'token', 'revoke', id);
+  await ctl(context, 'node', 'token', 'revoke', id);
   assert.equal((await read<JoinToken>(context, 'join-token', id))?.revoked_at, '2026-12-01T00:00:00.000Z');
   assert.match(context.printed.out, /no more machines can join with it\njoin-token\/\w+ is revoked already\n$/);
   assert.deepEqual(await acts(context), [`token_created token/${id}`, `token_revoked token/${id}`]);
@@ -81,16 +76,16 @@ test('a token comes with one command to run; the store has only the hash of its 
 
 test('a token that could not admit any machine is refused, with the fix', async () => {
   const context = await cluster();
-  const create = (options: object) => createToken(context, { ...anybody, ttlMs: 1000, uses: 1, ...options });
-  await assert.rejects(create({ replace: true }), refused('invalid_argument', /--node ID/));
-  await assert.rejects(create({ node: 'n', uses: 2 }), refused('invalid_argument', /only one machine/));
-  await assert.rejects(create({ roles: ['Not a role'] }), refused('invalid_argument', /roles\[0\]/));
+  const create = (...flags: string[]) => ctl(context, 'node', 'token', 'create', ...flags);
+  await assert.rejects(create('--replace'), refused('invalid_argument', /--node ID/));
+  await assert.rejects(create('--node', 'n', '--uses', '2'), refused('invalid_argument', /only one machine/));
+  await assert.rejects(create('--roles', 'Not a role'), refused('invalid_argument', /roles\[0\]/));
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'controller', 'c-2') }]);
-  await assert.rejects(create({}), refused('not_found', /no running controller signs with the CA issuing\. Copy/));
+  await assert.rejects(create(), refused('not_found', /no running controller signs with the CA issuing\. Copy/));
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'controller', 'c-1') }]);
-  await assert.rejects(create({}), refused('not_found', /no controller of cluster demo is running\. Start/));
+  await assert.rejects(create(), refused('not_found', /no controller of cluster demo is running\. Start/));
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'ca') }]);
-  await assert.rejects(create({}), refused('not_found', /no CA that signs certificates\. .*cert init/));
+  await assert.rejects(create(), refused('not_found', /no CA that signs certificates\. .*cert init/));
   assert.deepEqual([context.printed.out, await acts(context)], ['', []]);
 });
 
@@ -107,7 +102,7 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
   const context = await cluster();
   const { length } = context.printed.out;
   for (const id of ['m1', 'm2', 'm3']) await putAs(context, keyOf('demo', 'waiting-machine', id), machine(id));
-  await approveMachine(context, 'm1', { ...anybody, roles: ['worker'] });
+  await ctl(context, 'node', 'approve', 'm1', '--roles', 'worker');
   assert.deepEqual(await read<Node>(context, 'node', 'web-7.example'), {
     node_id: 'web-7.example',
     ip: '10.0.0.7',
@@ -119,13 +114,13 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
   const { decision, decided_by, node_id, roles } = (await read<WaitingMachine>(context, 'waiting-machine', 'm1')) ?? {};
   assert.deepEqual([decision, decided_by, node_id, roles], ['approved', 'anna@ops-1', 'web-7.example', ['worker']]);
   // The second machine with this hostname is a different one.
-  await assert.rejects(approveMachine(context, 'm2', anybody), refused('identity_taken', /record exists already.*--node web-7\.example/));
-  await approveMachine(context, 'm2', { ...anybody, node: 'web-8' });
-  await approveMachine(context, 'm1', anybody);
+  await assert.rejects(ctl(context, 'node', 'approve', 'm2'), refused('identity_taken', /record exists already.*--node web-7\.example/));
+  await ctl(context, 'node', 'approve', 'm2', '--node', 'web-8');
+  await ctl(context, 'node', 'approve', 'm1');
   await status(context);
   assert.match(context.printed.out, /cluster: machine_waiting: 1 machine asked to join without a token\n +do: .*node list --pending\n$/);
-  await rejectMachine(context, 'm3');
-  await listPending(context);
+  await ctl(context, 'node', 'reject', 'm3');
+  await ctl(context, 'node', 'list', '--pending');
   assert.deepEqual(context.printed.out.slice(length).match(/^m\d .*(approved|rejected|waiting)/gm)?.length, 2);
   assert.deepEqual(await acts(context), [
     'machine_approved machine/m1',
@@ -141,14 +136,14 @@ test('an invented crowd does not hide a waiting machine, which is also found by 
     await putAs(context, keyOf('demo', 'waiting-machine', `a${at}`), machine(`a${at}`, { ip: '10.0.0.8', remote_ip: '10.6.6.6' }));
   const honest = machine('z', { hostname: 'rack-3', key_sha256: 'f'.repeat(64), remote_ip: '10.0.0.7' });
   await putAs(context, keyOf('demo', 'waiting-machine', 'z'), honest);
-  await listPending(context);
+  await ctl(context, 'node', 'list', '--pending');
   const [, first = '', ...others] = context.printed.out.trim().split('\n');
   assert.match(first, /^z +rack-3 /);
   assert.equal(others.length, 10);
   assert.match(context.printed.err, /^989 more machines from 10\.6\.6\.6\. To find one by its key or host name: /);
   for (const text of ['Rack-3', `sha256:${'f'.repeat(64)}`]) {
     context.printed.out = '';
-    await listPending(context, text);
+    await ctl(context, 'node', 'list', '--pending', text);
     assert.match(context.printed.out, /^MACHINE.*\nz +rack-3 [^\n]*\n$/);
   }
 });
@@ -157,15 +152,18 @@ test("a machine can't get the id of a living node, and needs --replace for the i
   const context = await cluster();
   await putAs(context, keyOf('demo', 'waiting-machine', 'm1'), machine('m1'));
   await hold(context, 'n', []);
-  const named = { ...anybody, node: 'n' };
-  await assert.rejects(approveMachine(context, 'm1', named), refused('identity_taken', /has joined with it.*--node n --replace/));
+  const named = ['--node', 'n'];
+  await assert.rejects(
+    ctl(context, 'node', 'approve', 'm1', ...named),
+    refused('identity_taken', /has joined with it.*--node n --replace/),
+  );
   await putAs(context, keyOf('demo', 'liveness', 'n'), '{}');
-  await assert.rejects(approveMachine(context, 'm1', { ...named, replace: true }), refused('identity_taken', /agent is running/));
+  await assert.rejects(ctl(context, 'node', 'approve', 'm1', ...named, '--replace'), refused('identity_taken', /agent is running/));
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n') }]);
-  await approveMachine(context, 'm1', { ...named, replace: true });
+  await ctl(context, 'node', 'approve', 'm1', ...named, '--replace');
   const used = [{ node_id: 'n', machine_id: 'm1', at: since, key_sha256: 'd'.repeat(64), requests_sha256: [] }];
   await putAs(context, keyOf('demo', 'waiting-machine', 'm1'), machine('m1', { used }));
-  await assert.rejects(rejectMachine(context, 'm1'), refused('already_exists', /already joined as node\/n.*node leave n/));
+  await assert.rejects(ctl(context, 'node', 'reject', 'm1'), refused('already_exists', /already joined as node\/n.*node leave n/));
 });
 
 /** A node and its services, with one certificate each. Their fingerprints begin with their numbers. */
@@ -195,7 +193,7 @@ test('deleting a node revokes all its certificates and removes its records, howe
       revoked_at: since,
       until: expires,
     });
-    assert.equal(await deleteNode(context, 'n', { force: false }), 0);
+    assert.equal(await ctl(context, 'node', 'delete', 'n'), 0);
     const { kvs } = await context.store.list(prefixOf('demo', 'revoked-certificate'));
     const revoked = kvs.map((kv) => JSON.parse(kv.value) as RevokedCertificate);
     assert.deepEqual([revoked.length, revoked.filter(({ reissue }) => reissue === false).length], [services.length + 2, 2]);
@@ -223,7 +221,7 @@ test('deleting a node revokes the tokens and approvals for its id, but not those
   const approved = { decision: 'approved', decided_at: created_at, node_id: 'n' };
   for (const [id, change] of Object.entries({ m0: { ...approved, used }, m1: approved, m2: { ...approved, node_id: 'n-2' }, m3: {} }))
     await putAs(context, keyOf('demo', 'waiting-machine', id), machine(id, change));
-  await deleteNode(context, 'n', { force: false });
+  await ctl(context, 'node', 'delete', 'n');
   const tokens = (await context.store.list(prefixOf('demo', 'join-token'))).kvs.map(({ value }) => JSON.parse(value) as JoinToken);
   assert.deepEqual(
     tokens.filter(({ revoked_at }) => revoked_at !== undefined).map(({ token_id }) => token_id),
@@ -244,11 +242,11 @@ test('a living node is deleted only after a drain, or with --force', async () =>
   const context = await cluster();
   await hold(context, 'n', []);
   await putAs(context, keyOf('demo', 'liveness', 'n'), '{}');
-  await assert.rejects(deleteNode(context, 'n', { force: false }), refused('unsupported', /agent is running.*node leave n/));
+  await assert.rejects(ctl(context, 'node', 'delete', 'n'), refused('unsupported', /agent is running.*node leave n/));
   const instance = { instance_id: 'web-0', service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'ready' };
   await putAs(context, keyOf('demo', 'instance', 'web', 'web-0'), instance);
   let code: number | undefined;
-  void leaveNode(context, 'n', { waitMs: 60_000 }).then((ended) => (code = ended));
+  void ctl(context, 'node', 'leave', 'n', '--wait', '1m').then((ended) => (code = ended));
   await context.clock.advance(1000);
   assert.match(context.printed.out, /1 instance left/);
   await context.clock.advance(60_000);
@@ -257,11 +255,11 @@ test('a living node is deleted only after a drain, or with --force', async () =>
   const conditions = [{ type: 'draining', reason: 'done', message: 'nothing is left on it', since }];
   await putAs(context, keyOf('demo', 'node', 'n'), { ...(await read<Node>(context, 'node', 'n')), conditions });
   code = undefined;
-  void leaveNode(context, 'n', { waitMs: 60_000 }).then((ended) => (code = ended));
+  void ctl(context, 'node', 'leave', 'n', '--wait', '1m').then((ended) => (code = ended));
   await context.clock.until(() => code !== undefined, 60_000, 'the end');
   assert.deepEqual([code, await read(context, 'node', 'n')], [0, undefined]);
   assert.match(context.printed.err, /stop photoncloud-agent and/);
   assert.deepEqual(await acts(context), ['record_updated node/n', 'certificate_revoked node/n', 'node_left node/n']);
   await hold(context, 'n', []);
-  assert.equal(await deleteNode(context, 'n', { force: true }), 0);
+  assert.equal(await ctl(context, 'node', 'delete', 'n', '--force'), 0);
 });

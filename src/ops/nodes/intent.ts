@@ -1,23 +1,23 @@
-// node cordon|uncordon|drain NODE: changes the intent of a node.
+// Changes the intent of a node: cordoned, draining or active.
+// Each change throws `invalid_argument`, `not_found` and `invalid_record`.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import { exitCodes } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { changeRecord, readValid } from '#ops/records/change.ts';
-import { printChange, progressContext } from '#cli/output/result.ts';
-import type { Context } from '#cli/context.ts';
+import { type Changed, changeRecord } from '#ops/records/change.ts';
+import type { OpContext } from '#ops/context.ts';
 import { drainProgress } from './drain-progress.ts';
-import { waitRows } from '#cli/apply/wait.ts';
+import { idOf } from '#ops/records/kinds.ts';
+import { type Wait, waitRows } from '#ops/wait/rows.ts';
 
 type Intent = NonNullable<Node['intent']>;
 
 const draining = 'draining';
 
 /** Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next report counts. */
-export function withIntent(node: Node, intent: Intent): Node {
+function withIntent(node: Node, intent: Intent): Node {
   const { intent: _previous, ...rest } = node;
   const conditions = node.conditions ?? [];
   const marked = conditions.some(({ type }) => type === draining);
@@ -33,28 +33,36 @@ export function withIntent(node: Node, intent: Intent): Node {
   return intentOf(node) === intent && next.state === node.state ? node : next;
 }
 
-async function changeIntent(context: Context, node: string, intent: Intent, texts: { done: string; already: string }): Promise<void> {
-  const settled = await changeRecord(context, 'node', [node], (record) => withIntent(record, intent));
-  printChange(context, settled, texts);
+/** Keeps new instances away from a node; running ones stay. */
+export async function cordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
+  return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'cordoned'));
 }
 
-export async function cordonNode(context: Context, node: string): Promise<number> {
-  await changeIntent(context, node, 'cordoned', { done: 'cordoned: it gets no new instances', already: 'is cordoned already' });
-  return exitCodes.done;
+/** Ends a cordon or a drain. */
+export async function uncordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
+  return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'active'));
 }
 
-export async function uncordonNode(context: Context, node: string): Promise<number> {
-  await changeIntent(context, node, 'active', { done: 'active again', already: 'is active already' });
-  return exitCodes.done;
+export interface DrainStarted extends Changed {
+  warnings?: string[];
 }
 
-/** Drains a node; with `waitMs`, waits until it is empty. */
-export async function drainNode(context: Context, node: string, { waitMs }: { waitMs?: number }): Promise<number> {
-  const { record } = await readValid(context, 'node', [node]);
-  await changeIntent(context, node, draining, { done: 'draining', already: 'is draining already' });
-  if (record.roles?.includes('ingress'))
-    context.terminal.err(`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}\n`);
-  if (waitMs === undefined) return exitCodes.done;
+/** Makes the controller move the instances of a node elsewhere. `waitDrained` waits for the end. */
+export async function drainNode(context: OpContext, input: { node: string }): Promise<DrainStarted> {
+  const node = idOf('node', input.node);
+  let warnings: string[] = [];
+  const changed = await changeRecord(context, 'node', [node], (record) => {
+    warnings = record.roles?.includes('ingress')
+      ? [`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}`]
+      : [];
+    return withIntent(record, draining);
+  });
+  return { ...changed, ...(warnings.length > 0 && { warnings }) };
+}
+
+/** Waits until a draining node is empty. Fails if the drain is cancelled or the node is deleted. */
+export function waitDrained(context: OpContext, input: { node: string; timeoutMs: number }): Wait {
+  const node = idOf('node', input.node);
   const { clusterId } = context;
   const nodeKey = keyOf(clusterId, 'node', node);
   const watched = [
@@ -66,7 +74,7 @@ export async function drainNode(context: Context, node: string, { waitMs }: { wa
   ];
   const read = tableReader(clusterId, watched);
   const row = { name: node, about: `node/${node}`, evaluate: (mirror: Mirror) => drainProgress(read(mirror), node, nodeKey) };
-  return waitRows(progressContext(context), [row], watched, waitMs);
+  return waitRows(context, { rows: [row], watched }, input.timeoutMs);
 }
 
 /** Builds tables from a mirror. Parses a record only if it has changed. */

@@ -1,4 +1,4 @@
-// Decides whether a node is drained, for node drain --wait. Pure.
+// Decides whether a node is drained. Pure.
 // Guarantees: reports done only if a controller has reported the node empty and no instance record is left, draining and invalid ones
 // included.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
@@ -9,6 +9,7 @@ import { count } from '#model/count.ts';
 
 const shown = 3;
 
+/** The state of a drain, with what is left on the node. `nodeKey`: the key of its record, which may be invalid. */
 export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: string): Progress {
   const node = tables.nodes.get(nodeId)?.record;
   if (!node && tables.invalid.has(nodeKey)) return { state: 'waiting', text: 'its record is invalid: fix it to continue' };

@@ -1,55 +1,30 @@
-// Shared by the commands that let machines join: options for the new node, the state of its id, and the controllers to join.
+// Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
 import { PhotonError } from '#model/errors.ts';
-import type { CertificateAuthorities, CertificateBinding, Controller, Labels, RevokedCertificate } from '#model/generated.ts';
+import type { CertificateAuthorities, CertificateBinding, Controller, JoinToken, Labels, RevokedCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { describeProblem } from '#model/validation/problem.ts';
-import { validateRecord } from '#model/validation/validate.ts';
 import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/security/node-admission.ts';
 import { isRefused } from '#plan/security/revocation.ts';
-import type { Context } from '#cli/context.ts';
+import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {
   /** Id of the new node. */
-  node?: string;
-  roles: string[];
-  labels: Labels;
+  node?: string | undefined;
+  roles?: string[] | undefined;
+  labels?: Labels | undefined;
   /** The machine may replace a node that joined before. */
-  replace: boolean;
+  replace?: boolean | undefined;
 }
 
-/** Parses flags such as `--roles worker,ingress --labels zone=a,disk=ssd`. */
-export function newNodeOptions(flags: Record<string, unknown>): NewNodeOptions {
-  const list = (value: unknown): string[] => (typeof value === 'string' ? value.split(',').map((part) => part.trim()) : []);
-  const labels = list(flags['labels']).map((part): [string, string] => {
-    const at = part.indexOf('=');
-    if (at > 0) return [part.slice(0, at), part.slice(at + 1)];
-    throw new PhotonError('invalid_argument', `${JSON.stringify(part)} is not a label`, {
-      where: '--labels',
-      expected: 'KEY=VALUE, such as zone=a,disk=ssd',
-    });
-  });
-  const { node } = flags;
-  return {
-    ...(typeof node === 'string' && { node }),
-    roles: list(flags['roles']),
-    labels: Object.fromEntries(labels),
-    replace: flags['replace'] === true,
-  };
-}
-
-/** Validates a record that is made from flags. Throws `invalid_argument`. */
-export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): RecordByKind[K] {
-  const result = validateRecord(kind, record, { unknownFields: 'refuse' });
-  if (result.ok) return result.record;
-  throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
+/** The fields of a token or an approval that give the new node its roles and labels. */
+export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
+  return { ...(roles.length > 0 && { roles }), ...(Object.keys(labels).length > 0 && { labels }), ...(replace && { replace }) };
 }
 
 /** The state of a node id in the store. */
-export async function readClaimedNode(context: Context, nodeId: string): Promise<ClaimedNode> {
+export async function readClaimedNode(context: OpContext, nodeId: string): Promise<ClaimedNode> {
   const { store, clusterId, clock } = context;
   const [node, liveness, binding] = await Promise.all([
     store.get(keyOf(clusterId, 'node', nodeId)),
@@ -73,7 +48,8 @@ export interface JoinTarget {
   caFingerprint: string;
 }
 
-export async function findJoinTarget(context: Context): Promise<JoinTarget> {
+/** Throws `not_found` if no CA signs, or no running controller has the signing CA. */
+export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const { clusterId } = context;
   const found = await readOne(context, 'ca', []);
   const record = found && (entryOf(found)?.record as CertificateAuthorities | undefined);

@@ -1,7 +1,7 @@
-// node delete NODE [--force], node leave NODE: deletes a node, revokes its certificates, and revokes tokens and approvals for its id.
+// Deletes a node, revokes its certificates, and revokes tokens and approvals for its id.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { encodeRecord, type Entry } from '#model/entry.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { PhotonError } from '#model/errors.ts';
 import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
@@ -10,40 +10,49 @@ import { tokenState } from '#plan/security/node-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/audit/commit.ts';
-import { humanContext } from '#cli/output/result.ts';
-import type { Context } from '#cli/context.ts';
+import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/read.ts';
-import { renderData } from '#cli/output/result.ts';
-import { revocationWrites } from '#cli/commands/cert/revocation-records.ts';
-import { count } from '#model/count.ts';
+import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/records/node-in-use.ts';
-import { drainNode } from './cordon.ts';
+import { type DrainStarted, drainNode, waitDrained } from './intent.ts';
+import { idOf } from '#ops/records/kinds.ts';
+import type { WaitEvent, WaitResult } from '#ops/wait/rows.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */
 const mostAtOnce = 100;
 
-export async function deleteNode(context: Context, node: string, { force }: { force: boolean }): Promise<number> {
-  return printDeletion(context, node, await retryOnConflict(() => deleteOnce(context, node, { force, action: 'node_deleted' })));
-}
-
-/** Drains the node, waits until it is empty, and deletes it. */
-export async function leaveNode(context: Context, node: string, { waitMs }: { waitMs: number }): Promise<number> {
-  const drained = await drainNode(humanContext(context), node, { waitMs });
-  if (drained !== exitCodes.done) {
-    context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
-    return drained;
-  }
-  return printDeletion(context, node, await retryOnConflict(() => deleteOnce(context, node, { force: false, action: 'node_left' })));
-}
-
-interface Deletion {
+export interface NodeDeleted {
+  kind: 'node';
+  id: string;
+  action: 'deleted';
+  /** The number of revoked certificates. */
   revoked: number;
-  /** Tokens and approvals for this id that were revoked. */
-  closed: string[];
-  alive: boolean;
+  warnings?: string[];
 }
 
-async function deleteOnce(context: Context, node: string, { force, action }: { force: boolean; action: string }): Promise<Deletion> {
+/**
+ * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances or data, or if its
+ * agent runs and it is not draining.
+ */
+export async function deleteNode(context: OpContext, { node, force }: { node: string; force?: boolean }): Promise<NodeDeleted> {
+  return retryOnConflict(() => deleteOnce(context, idOf('node', node), { force: force === true, action: 'node_deleted' }));
+}
+
+export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
+
+/** Without the outcome `done`, the node still exists and still drains. */
+export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
+
+/** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. */
+export async function* leaveNode(context: OpContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
+  const started = await drainNode(context, input);
+  yield { type: 'draining', ...started };
+  const { outcome, ...rest } = yield* waitDrained(context, input);
+  if (outcome !== 'done') return { outcome, ...rest };
+  return { ...(await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }))), outcome };
+}
+
+async function deleteOnce(context: OpContext, node: string, { force, action }: { force: boolean; action: string }): Promise<NodeDeleted> {
   const { clusterId, store } = context;
   const found = await readOne(context, 'node', [node]);
   if (!found) throw notFound(context, 'node', [node], await listKind(context, 'node'));
@@ -53,20 +62,25 @@ async function deleteOnce(context: Context, node: string, { force, action }: { f
     await refuseNodeInUse(context, node, found);
     if (alive) refuseInService(node, found);
   }
-  const [{ revocations, records }, doors] = await Promise.all([heldBy(context, node), doorsTo(context, node)]);
+  const [{ revocations, records }, admissions] = await Promise.all([certificatesOf(context, node), admissionsOf(context, node)]);
   const subject = `node/${node}`;
-  const acts: OwnAct[] = [...doors.acts, { action, subject }];
+  const acts: OwnAct[] = [...admissions.acts, { action, subject }];
   if (revocations.length > 0) acts.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
-  const writes = [...doors.writes, ...revocations, ...records, { key: keyOf(clusterId, 'node', node), expect: revisionOf(found) }];
+  const writes = [...admissions.writes, ...revocations, ...records, { key: keyOf(clusterId, 'node', node), expect: revisionOf(found) }];
   // Deletes the node's record last, so that the operator can repeat the command after a failure.
   while (writes.length > mostAtOnce)
     await commitAudited(context, { writes: writes.splice(0, mostAtOnce) }, acts.splice(0, acts.length - 1));
   await commitAudited(context, { writes, guards: alive || force ? [] : [{ key: liveness, modRevision: 0 }] }, acts);
-  return { revoked: revocations.length, closed: doors.acts.map((act) => act.subject), alive };
+  const warnings = warningsAfter(
+    node,
+    admissions.acts.map((act) => act.subject),
+    alive,
+  );
+  return { kind: 'node', id: node, action: 'deleted', revoked: revocations.length, ...(warnings.length > 0 && { warnings }) };
 }
 
 /** Writes that revoke the open tokens for this node and delete its approvals. */
-async function doorsTo(context: Context, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
+async function admissionsOf(context: OpContext, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
   const { clock } = context;
   const [tokens, machines] = await Promise.all([listValid(context, 'join-token'), listValid(context, 'waiting-machine')]);
   const open = tokens.filter(({ record }) => record.node_id === node && tokenState(record, clock.now()) === 'open');
@@ -89,12 +103,12 @@ async function doorsTo(context: Context, node: string): Promise<{ writes: Write[
   };
 }
 
-async function listValid<K extends Kind>(context: Context, kind: K): Promise<Entry<RecordByKind[K]>[]> {
+async function listValid<K extends Kind>(context: OpContext, kind: K): Promise<Entry<RecordByKind[K]>[]> {
   return (await listKind(context, kind)).flatMap((found) => (found.ok ? [found.entry as Entry<RecordByKind[K]>] : []));
 }
 
 /** Writes that revoke all certificates of the node and its services, and delete the records of them and of its calls. */
-async function heldBy(context: Context, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
+async function certificatesOf(context: OpContext, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
   const { clock, operator } = context;
   const [binding, all, calls] = await Promise.all([
     readOne(context, 'node-certificate', [node]),
@@ -132,13 +146,13 @@ function revisionOf(found: Found): number {
   return found.ok ? found.entry.modRevision : found.invalid.modRevision;
 }
 
-function printDeletion({ output, terminal }: Context, node: string, { revoked, closed, alive }: Deletion): number {
-  if (output === 'json' || output === 'yaml') terminal.out(renderData(output, { kind: 'node', id: node, action: 'deleted', revoked }));
-  else terminal.out(`node/${node} deleted, ${count(revoked, 'certificate')} revoked\n`);
-  if (closed.length > 0) terminal.err(`no machine can join as node/${node} any more with ${closed.join(', ')}\n`);
+/** `closed`: the tokens and approvals for this id that were revoked. */
+function warningsAfter(node: string, closed: readonly string[], alive: boolean): string[] {
+  const warnings: string[] = [];
+  if (closed.length > 0) warnings.push(`no machine can join as node/${node} any more with ${closed.join(', ')}`);
   if (alive)
-    terminal.err(
-      'its agent is still running, but changes nothing any more: stop photoncloud-agent and photoncloud-mesh-agent on the machine. To join again, it needs a new token\n',
+    warnings.push(
+      'its agent is still running, but changes nothing any more: stop photoncloud-agent and photoncloud-mesh-agent on the machine. To join again, it needs a new token',
     );
-  return exitCodes.done;
+  return warnings;
 }

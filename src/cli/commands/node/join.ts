@@ -1,0 +1,116 @@
+// node token …, node approve|reject, node list --pending: the commands that let machines join.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { count } from '#model/count.ts';
+import { age, parseDuration } from '#model/duration.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { Labels, WaitingMachine } from '#model/generated.ts';
+import { createToken, revokeToken, type TokenOptions } from '#ops/nodes/tokens.ts';
+import { approveMachine, listPendingMachines, rejectMachine } from '#ops/nodes/waiting-machines.ts';
+import { type Action, positiveNumber } from '#cli/command.ts';
+import { get } from '#cli/commands/get.ts';
+import type { Context } from '#cli/context.ts';
+import { printChange, printResult, printsData, printWarnings } from '#cli/output/result.ts';
+import { printRecords } from '#cli/output/view.ts';
+import { entryOf, type Found } from '#ops/records/read.ts';
+import { shownMachines } from '#plan/security/waiting-machines.ts';
+
+const parseList = (text: string): string[] => text.split(',').map((part) => part.trim());
+
+function parseLabels(text: string): Labels {
+  const labels = parseList(text).map((part): [string, string] => {
+    const at = part.indexOf('=');
+    if (at > 0) return [part.slice(0, at), part.slice(at + 1)];
+    throw new PhotonError('invalid_argument', `${JSON.stringify(part)} is not a label`, {
+      where: '--labels',
+      expected: 'KEY=VALUE, such as zone=a,disk=ssd',
+    });
+  });
+  return Object.fromEntries(labels);
+}
+
+/** Adds the options for the node that a machine becomes. */
+function newNodeOptions<A extends unknown[]>(command: Command<A>) {
+  return command
+    .option('--node <id>', 'id of the new node')
+    .option('--roles <roles>', 'roles of the new node, separated by commas', parseList)
+    .option('--labels <labels>', 'labels of the new node, such as zone=a,disk=ssd', parseLabels)
+    .option('--replace', 'replace a node that joined before and is not running', false);
+}
+
+/** Adds `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
+export function addJoinCommands(node: Command, action: Action, join: () => Promise<void>): void {
+  const token = node.command('token').description('manage join tokens');
+  newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
+    .addOption(
+      new Option('--ttl <duration>', 'how long the token is valid')
+        .argParser((text) => parseDuration(text, '--ttl'))
+        .default(3_600_000, '"1h"'),
+    )
+    .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
+    .action(action((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl })));
+  token
+    .command('list')
+    .description('list the tokens, without their secrets')
+    .action(action((context) => get(context, 'join-token', [])));
+  token
+    .command('revoke <token>')
+    .description('revoke a token, so that no more machines can join with it')
+    .action(
+      action(async (context, id) => {
+        const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
+        printChange(context, await revokeToken(context, { token: id }), texts);
+        return exitCodes.done;
+      }),
+    );
+  node
+    .command('join [arguments...]')
+    .description('join this machine to the cluster, with the arguments of photoncloud-agent join')
+    .helpOption(false)
+    .allowUnknownOption()
+    .action(join);
+  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).action(
+    action(async (context, machine, options) => {
+      const result = await approveMachine(context, { machine, ...options });
+      printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
+      return exitCodes.done;
+    }),
+  );
+  node
+    .command('reject <machine>')
+    .description('reject a machine that asks to join')
+    .action(
+      action(async (context, machine) => {
+        printChange(context, await rejectMachine(context, { machine }), { done: 'rejected', already: 'is rejected already' });
+        return exitCodes.done;
+      }),
+    );
+}
+
+async function create(context: Context, options: TokenOptions): Promise<number> {
+  const { terminal } = context;
+  const result = await createToken(context, options);
+  printWarnings(context, result);
+  printResult(context, result, ({ command }) => {
+    terminal.out(`${command}\n`);
+    terminal.err(
+      `Run this command on the new machine as root, within ${age(options.ttlMs)}. It works for ${count(options.uses, 'machine')} and is not shown again.\n`,
+    );
+  });
+  return exitCodes.done;
+}
+
+/** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
+export async function listPending(context: Context, match: string | undefined): Promise<number> {
+  const pending = await listPendingMachines(context, { match });
+  const machineOf = (found: Found): WaitingMachine | undefined => entryOf(found)?.record as WaitingMachine | undefined;
+  const machines = pending.flatMap((found) => machineOf(found) ?? []);
+  const { shown, hidden } = match !== undefined || printsData(context) ? { shown: machines, hidden: [] } : shownMachines(machines);
+  const byMachine = new Map(pending.map((found) => [machineOf(found), found]));
+  const found = [...shown.flatMap((machine) => byMachine.get(machine) ?? []), ...pending.filter((one) => !machineOf(one))];
+  await printRecords(context, 'waiting-machine', found, { single: false });
+  for (const [sender, number] of hidden)
+    context.terminal.err(
+      `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
+    );
+  return exitCodes.done;
+}

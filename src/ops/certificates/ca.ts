@@ -1,0 +1,155 @@
+// Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public facts.
+// Guarantees: keys and PEM data never reach the store. Each change has an audit record.
+import { encodeRecord, type Entry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { Explained } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readValid, validated } from '#ops/records/change.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { readSnapshot } from '#ops/records/snapshot.ts';
+import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
+import { evaluateRotation, type Rotation } from '#plan/cluster/certificates/ca-rotation.ts';
+import { createContext } from '#plan/cluster/context.ts';
+import { type AuthorityRecord, caAuditEntries, isRotating, nextCa, signingCa, withGeneration } from '#plan/security/ca-record.ts';
+import type { Write } from '#store/commit.ts';
+
+/** Call it before creating keys for `addFirstCa`. Throws `already_exists` if the cluster has a CA. */
+export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> {
+  const { kv } = await store.get(keyOf(clusterId, 'ca'));
+  if (!kv) return;
+  throw new PhotonError('already_exists', `cluster ${clusterId} has a CA already`, {
+    where: kv.key,
+    next: 'To replace it: photoncloud-ctl cert rotate-ca',
+  });
+}
+
+/** Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA. */
+export async function addFirstCa(context: OpContext, generation: GenerationFacts): Promise<{ warnings: string[] }> {
+  const { store, clusterId } = context;
+  // Read first: a caller removes the keys if this operation fails.
+  const { kv } = await store.get(keyOf(clusterId, 'cluster'));
+  await writeFirstCa(context, generation, []);
+  return {
+    warnings: kv ? [] : [`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with photoncloud-ctl init`],
+  };
+}
+
+/** As `addFirstCa`, and creates the records `more` in the same transaction. */
+export async function writeFirstCa(context: OpContext, generation: GenerationFacts, more: readonly Write[]): Promise<void> {
+  const record = checkedRecord({ authorities: recordsOf(generation, 'signing', context.clock.now()) });
+  const write = { key: keyOf(context.clusterId, 'ca'), value: encodeRecord(record), expect: 0 };
+  await commitAudited(context, { writes: [...more, write] }, [
+    ...more.map((one) => changeOf(context, one, undefined)),
+    ...caAuditEntries(undefined, record),
+  ]);
+}
+
+/** Checks the generation at the end of the record. Older entries may have fields of a later version. */
+function checkedRecord(record: CertificateAuthorities): CertificateAuthorities {
+  const ids = record.authorities.map(({ ca_id }) => ca_id);
+  const twice = ids.find((id, at) => ids.indexOf(id) < at);
+  if (twice !== undefined) throw new PhotonError('invalid_argument', `the id ${twice} belongs to another CA`);
+  validated('ca', { authorities: record.authorities.slice(-2) });
+  return record;
+}
+
+/**
+ * Call it before creating keys for `startCaRotation`, with the name of the CA directory and the ids of its issuing CAs. Returns the recorded
+ * CAs. Throws as `startCaRotation`, and `invalid_argument` if a controller has the signing CA and the directory lacks it: that controller
+ * would never find the new CA. If no controller has it, the signing CA is lost, and any directory can replace it.
+ */
+export async function checkCaRotation(
+  context: OpContext,
+  { directory, caIds }: { directory: string; caIds: readonly string[] },
+): Promise<AuthorityRecord[]> {
+  const { record } = await readWithoutRotation(context);
+  const caId = signingCa(record)?.ca_id;
+  if (caId === undefined || caIds.includes(caId)) return record.authorities;
+  const having = (await listKind(context, 'controller'))
+    .flatMap((one) => (entryOf(one)?.record as Controller | undefined) ?? [])
+    .find(({ ca_ids }) => ca_ids.includes(caId));
+  if (!having) return record.authorities;
+  const name = having.name ?? having.controller_id;
+  throw new PhotonError('invalid_argument', `lacks the signing CA ${caId}, which the controller ${name} has`, {
+    where: directory,
+    next: 'Run the command on the machine of this controller, with its CA directory as --ca-dir',
+  });
+}
+
+/**
+ * Publishes the next CA; the leading controller then continues the rotation. Throws `invalid_argument`, `not_found`, `invalid_record`, and
+ * `conflict` if a rotation is in progress.
+ */
+export async function startCaRotation(context: OpContext, generation: GenerationFacts): Promise<{ mod_revision: number }> {
+  const entry = await readWithoutRotation(context);
+  const next = checkedRecord(withGeneration(entry.record, recordsOf(generation, 'published', context.clock.now())));
+  return { mod_revision: await replaceRecord(context, entry, next) };
+}
+
+async function readWithoutRotation(context: OpContext): Promise<Entry<CertificateAuthorities>> {
+  const entry = await readValid(context, 'ca', []);
+  if (!isRotating(entry.record)) return entry;
+  const { ca_id: caId } = nextCa(entry.record) ?? signingCa(entry.record) ?? { ca_id: '?' };
+  throw new PhotonError('conflict', `the rotation to the CA ${caId} is still in progress`, {
+    next: 'See what it waits for: photoncloud-ctl cert rotate-ca --status. To skip lost nodes, use --finish',
+  });
+}
+
+function replaceRecord(
+  context: OpContext,
+  { key, modRevision, record }: Entry<CertificateAuthorities>,
+  next: CertificateAuthorities,
+): Promise<number> {
+  return commitAudited(context, { writes: [{ key, value: encodeRecord(next), expect: modRevision }] }, caAuditEntries(record, next));
+}
+
+export interface CaStatus {
+  /** Id of the issuing CA that signs; absent if none does. */
+  signing?: string;
+  signing_since?: string;
+  /** Absent if no rotation is in progress. */
+  rotation?: Pick<Rotation, 'step' | 'from' | 'to' | 'since'> & {
+    /** `who`: the node, controller, store or service that blocks the step. `until`: when the wait ends by itself. */
+    waits: (Explained & { who: string; until?: string })[];
+  };
+}
+
+/** The signing CA, and what a rotation waits for. Throws `not_found` and `invalid_record`. */
+export async function caRotationStatus(context: OpContext): Promise<CaStatus> {
+  const { entry, rotation } = await readRotation(context, false);
+  return statusOf(entry.record, rotation);
+}
+
+/**
+ * Takes the next step of a rotation without waiting for lost nodes. `blocked`: nothing changed, because live nodes are not ready yet. Throws
+ * `not_found`, `invalid_record` and `conflict`.
+ */
+export async function advanceCaRotation(context: OpContext): Promise<CaStatus & { blocked: boolean }> {
+  const { entry, rotation } = await readRotation(context, true);
+  if (rotation && rotation.waits.length > 0) return { ...statusOf(entry.record, rotation), blocked: true };
+  if (rotation) await replaceRecord(context, entry, rotation.next);
+  return { ...(await caRotationStatus(context)), blocked: false };
+}
+
+async function readRotation(
+  context: OpContext,
+  finish: boolean,
+): Promise<{ entry: Entry<CertificateAuthorities>; rotation: Rotation | undefined }> {
+  const { snapshot } = await readSnapshot(context);
+  // If the record is missing or invalid, `readValid` throws an error that explains it.
+  const entry = snapshot.tables.authorities ?? (await readValid(context, 'ca', []));
+  return { entry, rotation: evaluateRotation(createContext(snapshot), { finish }) };
+}
+
+function statusOf(record: CertificateAuthorities, rotation: Rotation | undefined): CaStatus {
+  const signing = signingCa(record);
+  const status = signing ? { signing: signing.ca_id, signing_since: signing.since } : {};
+  if (!rotation) return status;
+  const { step, from, to, since } = rotation;
+  const waits = rotation.waits.map(({ untilMs, ...wait }) => ({ ...wait, ...(untilMs !== undefined && { until: timestamp(untilMs) }) }));
+  return { ...status, rotation: { step, from, to, since, waits } };
+}

@@ -1,0 +1,207 @@
+// Revokes certificates now, or has them replaced and revokes them some minutes later.
+// Guarantees: covers all valid certificates of the holder, including previous ones. Revoking needs no controller.
+import { PhotonError } from '#model/errors.ts';
+import { encodeRecord } from '#model/entry.ts';
+import type { RevokedCertificate } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import type { CertificateRecords } from '#plan/security/certificate-inventory.ts';
+import { type IssuanceRecords, type Revocation, revocationsOf } from '#plan/security/revocation.ts';
+import type { Write } from '#store/commit.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readCertificateRecords } from './inventory.ts';
+import { findJoinTarget } from '#ops/nodes/join-target.ts';
+import { readOne } from '#ops/records/read.ts';
+import { revocationWrites } from './revocation-records.ts';
+import { count } from '#model/count.ts';
+import { validated } from '#ops/records/change.ts';
+import { idOf } from '#ops/records/kinds.ts';
+import { stream, type WarningEvent } from '#ops/stream.ts';
+
+/** Selects certificates by holder, by node, or by the first digits of a fingerprint. */
+export interface CertificateSelector {
+  /** `service/NAME` or `node/ID`. */
+  holder?: string | undefined;
+  /** Only certificates on this node; without a holder, those of the node and all its services. */
+  node?: string | undefined;
+  fingerprint?: string | undefined;
+}
+
+export interface CertificatesChanged {
+  /** The selection, as in audit records. */
+  holder: string;
+  action: 'revoked' | 'renewed';
+  /** The new revocations; the existing ones if there is no new one. */
+  certificates: RevokedCertificate[];
+}
+
+export interface CertificatesRenewed extends CertificatesChanged {
+  /** When the old certificates end. Absent if all were revoked already, and their owners only get new ones again. */
+  revoked_from?: string;
+}
+
+/** Enough time for a live owner to get a new certificate, even if the controllers are unreachable for a while. */
+const renewWithinMs = 600_000;
+/** Writes in one transaction; leaves room for their audit record. */
+const mostAtOnce = 100;
+const yearsMs = 10 * 365 * 86_400_000;
+
+/**
+ * Revokes certificates now. `reissue`: their owners get new ones. Throws `invalid_argument`, and `not_found` if no valid certificate or
+ * several fingerprints match.
+ */
+export function revokeCertificates(
+  context: OpContext,
+  { reason, reissue, ...selector }: CertificateSelector & { reason: string; reissue: boolean },
+): AsyncGenerator<WarningEvent, CertificatesChanged> {
+  return stream(context.signal, async (emit) => {
+    const whose = checkedSelector(selector);
+    const how = { reason, by: context.operator, atMs: context.clock.now(), reissue };
+    const revoke = async (): Promise<RevokedCertificate[]> => {
+      const records = await readCertificateRecords(context, emit);
+      const found =
+        whose.fingerprint === undefined ? ofHolder(context, records, whose, how) : byFingerprint(context, records, whose.fingerprint, how);
+      const writes = await revocationWrites(
+        context,
+        found.map((one) => validated('revoked-certificate', one)),
+      );
+      await write(context, nameOf(whose), reason, writes);
+      return changedOf(found, writes);
+    };
+    const first = await retryOnConflict(revoke);
+    // Without reissue, the first pass prevents new certificates, and the second revokes those issued in the meantime.
+    const certificates = reissue ? first : await retryOnConflict(revoke);
+    if (reissue && certificates.some(({ subject }) => subject.includes('/node/'))) {
+      const message = 'if the key of the node was stolen, use --no-reissue: otherwise the thief can request the next certificate';
+      emit({ type: 'warning', message });
+    }
+    return { holder: nameOf(whose), action: 'revoked', certificates };
+  });
+}
+
+function checkedSelector({ holder, node, fingerprint }: CertificateSelector): CertificateSelector {
+  const [kind = '', id = '', ...more] = holder?.split('/') ?? [];
+  const isHolder = (kind === 'service' || kind === 'node') && id !== '' && more.length === 0;
+  const isValid = holder === undefined ? (fingerprint === undefined) !== (node === undefined) : isHolder && fingerprint === undefined;
+  if (isValid) return { holder, fingerprint, node: node === undefined ? undefined : idOf('node', node) };
+  throw new PhotonError(
+    'invalid_argument',
+    holder === undefined ? 'no certificate was specified' : `${JSON.stringify(holder)} is not a holder`,
+    { expected: 'service/NAME or node/ID, --node ID, or --fingerprint SHA256' },
+  );
+}
+
+/** Omits certificates that were revoked before, unless there are no others. */
+function changedOf(found: RevokedCertificate[], writes: readonly Write[]): RevokedCertificate[] {
+  const changed = found.filter(({ fingerprint_sha256: fingerprint }) => writes.some(({ key }) => key.endsWith(fingerprint)));
+  return changed.length > 0 ? changed : found;
+}
+
+/**
+ * Makes the owners replace their certificates. Services that a revocation without reissue excluded can get certificates again. Throws
+ * `invalid_argument`, and `not_found` if no valid certificate matches or no controller signs.
+ */
+export function renewCertificates(
+  context: OpContext,
+  { holder, node }: Omit<CertificateSelector, 'fingerprint'>,
+): AsyncGenerator<WarningEvent, CertificatesRenewed> {
+  return stream(context.signal, async (emit) => {
+    const whose = checkedSelector({ holder, node });
+    // Without a signing controller, the certificates would be revoked before they are replaced.
+    await findJoinTarget(context);
+    const atMs = context.clock.now() + renewWithinMs;
+    const how = { reason: 'renewed', by: context.operator, atMs, reissue: true };
+    return retryOnConflict(async () => {
+      const records = await readCertificateRecords(context, emit);
+      const barred = barredOf(context, records, whose);
+      const found = ofHolder(context, records, whose, how, barred.length > 0);
+      const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
+      const writes = [...freed, ...(await revocationWrites(context, found))];
+      await write(context, nameOf(whose), how.reason, [...new Map(writes.map((one) => [one.key, one])).values()]);
+      const freedOnes = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
+      const isFreed = found.every(({ fingerprint_sha256 }) => freedOnes.has(fingerprint_sha256));
+      return {
+        holder: nameOf(whose),
+        action: 'renewed',
+        certificates: changedOf(found, writes),
+        ...(!isFreed && { revoked_from: timestamp(atMs) }),
+      };
+    });
+  });
+}
+
+/** The name for audit records and messages. */
+function nameOf({ holder, node, fingerprint }: CertificateSelector): string {
+  if (fingerprint !== undefined) return `certificate/${fingerprint}`;
+  return [holder, holder?.startsWith('node/') ? undefined : node && `node/${node}`].filter((part) => part !== undefined).join('/');
+}
+
+function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: CertificateSelector): IssuanceRecords {
+  const isHolder = ({ subject }: { subject: string }): boolean => holder === undefined || subject.endsWith(`/${holder}`);
+  return {
+    nodes: nodes.filter((one) => isHolder(one) && (node === undefined || one.subject.endsWith(`/node/${node}`))),
+    issued: issued.filter((one) => isHolder(one) && (node === undefined || one.node_id === node)),
+  };
+}
+
+function ofHolder(
+  { clusterId }: OpContext,
+  records: CertificateRecords,
+  whose: CertificateSelector,
+  how: Revocation,
+  mayBeNone = false,
+): RevokedCertificate[] {
+  const found = revocationsOf(heldBy(records, whose), how);
+  if (found.length > 0 || mayBeNone) return found;
+  throw new PhotonError('not_found', `${nameOf(whose)} has no valid certificate in cluster ${clusterId}`, {
+    next: 'List the holders: photoncloud-ctl cert list',
+  });
+}
+
+function byFingerprint({ clock, clusterId }: OpContext, records: CertificateRecords, given: string, how: Revocation): RevokedCertificate[] {
+  const digits = given.replace(/^sha256:/, '').toLowerCase();
+  const found = revocationsOf(records, how).filter(({ fingerprint_sha256 }) => fingerprint_sha256.startsWith(digits));
+  if (found.length === 1) return found;
+  if (found.length > 1 || digits.length < 64) {
+    throw new PhotonError('not_found', `the fingerprint ${digits} matches ${count(found.length, 'certificate')} in cluster ${clusterId}`, {
+      expected: 'the first digits of a single fingerprint, or all 64',
+    });
+  }
+  // No record has this certificate. Its owner is unknown, so it can't be reissued; it expires no later than its CA.
+  const ends = records.authorities?.authorities.map(({ not_after }) => not_after).sort() ?? [];
+  const { reason, by } = how;
+  return [
+    {
+      fingerprint_sha256: digits,
+      subject: `spiffe://photoncloud/${clusterId}/certificate/unknown`,
+      reason,
+      revoked_at: timestamp(how.atMs),
+      until: ends.at(-1) ?? timestamp(clock.now() + yearsMs),
+      revoked_by: by,
+      reissue: false,
+    },
+  ];
+}
+
+/** Revocations that prevent a service from getting certificates. A node in this state must join again instead. */
+function barredOf({ clusterId }: OpContext, { revoked }: CertificateRecords, { holder, node }: CertificateSelector): RevokedCertificate[] {
+  const subject = `spiffe://photoncloud/${clusterId}/${holder}`;
+  return revoked.filter(
+    (one) =>
+      one.reissue === false && one.subject === subject && !subject.includes('/node/') && (node === undefined || one.node_id === node),
+  );
+}
+
+async function freedWrite(context: OpContext, record: RevokedCertificate): Promise<Write> {
+  const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
+  const key = keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256);
+  return { key, value: encodeRecord({ ...record, reissue: true }), expect: found?.ok ? found.entry.modRevision : 0 };
+}
+
+async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
+  for (let at = 0; at < writes.length; at += mostAtOnce) {
+    const some = writes.slice(at, at + mostAtOnce);
+    await commitAudited(context, { writes: some }, [{ action: 'certificate_revoked', subject, reason, count: some.length }]);
+  }
+}

@@ -1,0 +1,61 @@
+// Checks a certificate as a peer in this cluster would.
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
+import { askForRoots } from '#api/find-root.ts';
+import { trustAnchors, verifyPeer } from '#pki/verify.ts';
+import { trustedRoots } from '#plan/security/ca-record.ts';
+import { isRefused } from '#plan/security/revocation.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readCertificateRecords } from './inventory.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { timestamp } from '#model/time.ts';
+import { stream, type WarningEvent } from '#ops/stream.ts';
+
+/** A peer's verdict on a certificate. `reason` is a code, and `message` its sentence. */
+export type CertificateVerdict = { fingerprint_sha256: string; spiffe_id?: string } & (
+  | { accepted: true; expires_at: string }
+  | { accepted: false; reason: string; message: string }
+);
+
+/**
+ * `certificate`: PEM, with its chain. `roots`: PEM; by default a controller sends those of the cluster. Throws `certificate_invalid` for
+ * malformed PEM, and `not_found` or `api_unreachable` if no controller can send the roots.
+ */
+export function verifyCertificate(
+  context: OpContext,
+  { certificate, roots }: { certificate: string; roots?: string | undefined },
+): AsyncGenerator<WarningEvent, CertificateVerdict> {
+  const { clock, clusterId } = context;
+  return stream(context.signal, async (emit) => {
+    const chain = readCertificates(certificate);
+    const { authorities, revoked } = await readCertificateRecords(context, emit);
+    const anchors = trustAnchors(roots ?? (await clusterRoots(context, authorities)));
+    const now = clock.now();
+    const refused = new Set(revoked.filter((record) => isRefused(record, now)).map(({ fingerprint_sha256 }) => fingerprint_sha256));
+    const verdict = verifyPeer(chain, { anchors, clusterId, now, revoked: refused });
+    const { spiffeId } = verdict;
+    const common = {
+      fingerprint_sha256: fingerprintSha256(chain[0] ?? Buffer.alloc(0)),
+      ...(spiffeId !== undefined && { spiffe_id: spiffeId }),
+    };
+    return verdict.ok
+      ? { accepted: true, ...common, expires_at: timestamp(verdict.notAfter) }
+      : { accepted: false, ...common, reason: verdict.reason, message: verdict.message };
+  });
+}
+
+/** Fetches the roots from a controller, and accepts only those whose fingerprints are in the store. */
+async function clusterRoots(context: OpContext, authorities: CertificateAuthorities | undefined): Promise<string> {
+  const trusted = authorities ? trustedRoots(authorities).map(({ fingerprint_sha256 }) => fingerprint_sha256) : [];
+  const controllers = (await listKind(context, 'controller')).flatMap(
+    (found) => (entryOf(found)?.record as Controller | undefined)?.api ?? [],
+  );
+  const next = 'Name the roots with --roots';
+  if (controllers.length === 0)
+    throw new PhotonError('not_found', `no running controller of cluster ${context.clusterId} can send the trusted roots`, { next });
+  return askForRoots(controllers, trusted).catch((thrown: unknown) => {
+    const { code, message, where } = asPhotonError(thrown);
+    throw new PhotonError(code, message, { ...(where !== undefined && { where }), next });
+  });
+}

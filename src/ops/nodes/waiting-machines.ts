@@ -1,0 +1,104 @@
+// Lists, approves and rejects machines that ask to join without a token.
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { WaitingMachine } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/security/node-admission.ts';
+import { isMachine } from '#plan/security/waiting-machines.ts';
+import type { Write } from '#store/commit.ts';
+import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
+import { type Changed, readValid, validated } from '#ops/records/change.ts';
+import type { OpContext } from '#ops/context.ts';
+import { grantFields, type NewNodeOptions, readClaimedNode } from './join-target.ts';
+import { entryOf, type Found, listKind } from '#ops/records/read.ts';
+import { idOf } from '#ops/records/kinds.ts';
+
+/**
+ * The machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
+ * whose id, host name, address or key begins with it.
+ */
+export async function listPendingMachines(context: OpContext, { match }: { match?: string | undefined }): Promise<Found[]> {
+  return (await listKind(context, 'waiting-machine')).filter((found) => {
+    const machine = entryOf(found)?.record as WaitingMachine | undefined;
+    const canJoin = machine?.decision !== 'rejected' && (machine?.used ?? []).length === 0;
+    return canJoin && (match === undefined || (machine !== undefined && isMachine(machine, match)));
+  });
+}
+
+/**
+ * Approves a machine under the id `node_id`, and creates the node's record if there is none. Throws `invalid_argument`, `not_found`,
+ * `invalid_record`, `already_exists` if the machine has joined, and `identity_taken`.
+ */
+export async function approveMachine(
+  context: OpContext,
+  input: NewNodeOptions & { machine: string },
+): Promise<Changed & { node_id: string }> {
+  const { clock, operator, clusterId } = context;
+  const machineId = idOf('waiting-machine', input.machine);
+  const requested = input.node === undefined ? undefined : idOf('node', input.node);
+  const { roles = [], labels = {}, replace = false } = input;
+  return retryOnConflict(async () => {
+    const { key, modRevision, record } = await readUndecided(context, machineId);
+    const nodeId = requested ?? record.node_id ?? nodeIdOf(record.hostname) ?? machineId;
+    const nodeKey = keyOf(clusterId, 'node', nodeId);
+    const named = requested !== undefined || record.node_id !== undefined || replace;
+    const claimed = await readClaimedNode(context, nodeId);
+    const refusal = checkNodeId({ nodeId: named ? nodeId : undefined, replace }, nodeId, claimed);
+    if (refusal) throw refusalOf(refusal, nodeId, machineId);
+    const approved = validated('waiting-machine', {
+      ...record,
+      decision: 'approved',
+      decided_at: timestamp(clock.now()),
+      decided_by: operator,
+      node_id: nodeId,
+      ...grantFields(input),
+    });
+    const writes: Write[] = [{ key, value: encodeRecord(approved), expect: modRevision }];
+    // An existing node record stays unchanged.
+    if (!claimed.declared) {
+      const node = validated('node', nodeOfMachine(nodeId, record, { roles, labels }, 'pending'));
+      writes.push({ key: nodeKey, value: encodeRecord(node), expect: 0 });
+    }
+    const act = { action: 'machine_approved', subject: `machine/${machineId}`, reason: `as node/${nodeId}` };
+    const written = await commitAudited(context, { writes }, [act]);
+    return { kind: 'waiting-machine', id: machineId, changed: true, mod_revision: written, node_id: nodeId };
+  });
+}
+
+/** Rejects a machine. Throws `invalid_argument`, `not_found`, `invalid_record`, and `already_exists` if it has joined. */
+export async function rejectMachine(context: OpContext, input: { machine: string }): Promise<Changed> {
+  const { clock, operator } = context;
+  const machineId = idOf('waiting-machine', input.machine);
+  const subject = { kind: 'waiting-machine', id: machineId } as const;
+  return retryOnConflict(async () => {
+    const { key, modRevision, record } = await readUndecided(context, machineId);
+    if (record.decision === 'rejected') return { ...subject, changed: false, mod_revision: modRevision };
+    const rejected: WaitingMachine = { ...record, decision: 'rejected', decided_at: timestamp(clock.now()), decided_by: operator };
+    const write = { key, value: encodeRecord(rejected), expect: modRevision };
+    const act = { action: 'machine_rejected', subject: `machine/${machineId}` };
+    return { ...subject, changed: true, mod_revision: await commitAudited(context, { writes: [write] }, [act]) };
+  });
+}
+
+/** Reads a machine that has not joined yet: until then, an operator can change the decision. */
+async function readUndecided(context: OpContext, machineId: string): ReturnType<typeof readValid<'waiting-machine'>> {
+  const entry = await readValid(context, 'waiting-machine', [machineId]);
+  const [use] = entry.record.used ?? [];
+  if (!use) return entry;
+  throw new PhotonError('already_exists', `has already joined as node/${use.node_id}`, {
+    where: `waiting-machine/${machineId}`,
+    next: `To remove it: photoncloud-ctl node leave ${use.node_id}`,
+  });
+}
+
+function refusalOf(refusal: JoinRefusal, nodeId: string, machineId: string): PhotonError {
+  const again = `photoncloud-ctl node approve ${machineId}`;
+  const [message, next] =
+    refusal === 'node_alive'
+      ? ['its agent is running', `Choose another id: ${again} --node ID`]
+      : refusal === 'node_joined_before'
+        ? ['a machine has joined with it', `If the new machine replaces it: ${again} --node ${nodeId} --replace`]
+        : ['its record exists already', `If the record is for this machine: ${again} --node ${nodeId}`];
+  return new PhotonError('identity_taken', `this id is taken: ${message}`, { where: `node/${nodeId}`, next });
+}

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const since = '2026-12-01T00:00:00Z';
+const invalid = { code: 'invalid_argument' };
+
+export const tour: Tour = async (ops, context) => {
+  const facts = (id: string) => ({ ca_id: id, fingerprint_sha256: 'a'.repeat(64), not_after: '2036-01-01T00:00:00Z' });
+  await ops.addFirstCa(context, { root: facts('root'), issuing: facts('issuing') });
+  const controller = { controller_id: 'c', api: ['https://10.0.0.2:8443'], ca_ids: ['issuing'], version: '1' };
+  await putAs(context, keyOf('demo', 'controller', 'c'), controller);
+  const { token_id: token, controllers } = await ops.createToken(context, { ttlMs: 1000, uses: 1 });
+  assert.deepEqual(controllers, controller.api);
+  await assert.rejects(ops.createToken(context, { ttlMs: 1e30, uses: 1 }), invalid);
+  await assert.rejects(ops.createToken(context, { ttlMs: 1000, uses: 0 }), invalid);
+  assert.equal((await ops.revokeToken(context, { token })).changed, true);
+
+  for (const id of ['m1', 'm2', 'm3']) {
+    const machine = { machine_id: id, hostname: `host-${id}`, ip: '10.0.0.7', key_sha256: 'd'.repeat(64), announced_at: since };
+    await putAs(context, keyOf('demo', 'waiting-machine', id), machine);
+  }
+  const { node_id: node } = await ops.approveMachine(context, { machine: 'm1' });
+  assert.equal(node, 'host-m1');
+  await ops.approveMachine(context, { machine: 'm2', node: 'other' });
+  assert.equal((await ops.rejectMachine(context, { machine: 'm3' })).changed, true);
+  assert.equal((await ops.listPendingMachines(context, {})).length, 2);
+
+  for (const id of ['', 'a/b']) await assert.rejects(ops.cordonNode(context, { node: id }), invalid);
+  assert.equal((await ops.cordonNode(context, { node })).changed, true);
+  assert.equal((await ops.uncordonNode(context, { node })).changed, true);
+  assert.equal((await ops.drainNode(context, { node })).changed, true);
+  const early = await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })));
+  assert.deepEqual(early.result, { outcome: 'timed_out', pending: { about: `node/${node}` }, cause: 'no_leader' });
+  const conditions = [{ type: 'draining', reason: 'done', message: 'nothing is left on it', since }];
+  await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.7', intent: 'draining', conditions });
+  assert.equal((await settle(context, collect(ops.waitDrained(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');
+  assert.equal((await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })))).result.outcome, 'done');
+  await assert.rejects(ops.deleteNode(context, { node }), { code: 'not_found' });
+  assert.deepEqual((await ops.deleteNode(context, { node: 'other' })).warnings, [
+    'no machine can join as node/other any more with machine/m2',
+  ]);
+};

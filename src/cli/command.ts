@@ -18,6 +18,11 @@ export type Action = <A extends unknown[]>(
   storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
 ) => (...given: A) => Promise<void>;
 
+/** As `Action`, for a command that works on the whole store instead of one cluster. */
+export type StoreAction = <A extends unknown[]>(
+  run: (context: StoreContext, ...given: A) => Promise<number>,
+) => (...given: A) => Promise<void>;
+
 /** An argument with the id of one record, such as `web` or `service/web`. */
 export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
   return new Argument(usage).argParser((text) => idOf(kind, text));
@@ -28,6 +33,12 @@ export function waitFlag() {
   return new TypedOption('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));
+}
+
+/** An option with a duration and a default, such as `1h`; its value is in milliseconds. */
+export function durationFlag<Usage extends string>(usage: Usage, description: string, byDefault: string) {
+  const parse = (text: string): number => parseDuration(text, usage.split(' ')[0] ?? usage);
+  return new TypedOption(usage, description).argParser(parse).default(parse(byDefault), JSON.stringify(byDefault));
 }
 
 /** Parses the value of an option that counts something. */
@@ -43,10 +54,6 @@ export type StoreOf = (options: Record<string, unknown>) => Promise<ClusterSecti
 
 /** Turns a verb into an action for commander. */
 export type Run = (verb: Verb, storeOf?: StoreOf) => (...given: unknown[]) => Promise<void>;
-
-/** A verb for the whole store instead of one cluster. */
-export type StoreVerb = (context: StoreContext, args: string[], options: Record<string, unknown>) => Promise<number>;
-export type RunOnStore = (verb: StoreVerb) => (...given: unknown[]) => Promise<void>;
 
 /** Makes a verb that takes the id of one record. */
 export function about(kind: Kind, verb: (context: Context, id: string, options: Record<string, unknown>) => Promise<number>): Verb {

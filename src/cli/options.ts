@@ -9,7 +9,7 @@ import { validate } from './config-validator.ts';
 import { parseDuration } from '#model/duration.ts';
 
 /** The global flags, as commander returns them. */
-export interface GlobalFlags {
+export type GlobalFlags = {
   endpoints?: string;
   cluster?: string;
   caFile?: string;
@@ -20,7 +20,7 @@ export interface GlobalFlags {
   config?: string;
   output?: OutputFormat;
   timeout?: string;
-}
+};
 
 export interface Settings extends Partial<Omit<ClusterSection, 'endpoints' | 'environment'>> {
   endpoints: string[];

@@ -19,12 +19,12 @@ import { type Context, limitStore, type OutputFormat, type StoreContext, type Te
 import { allKinds, idOf } from '#ops/records/kinds.ts';
 import { addAuditVerbs, addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
-import { addStoreVerbs, explainDenied } from './commands/store/index.ts';
-import { type Action, about, collect, composeOptions, type Run, type RunOnStore, waitMs, waitOption } from './command.ts';
+import { addStoreCommands, explainDenied } from './commands/store/index.ts';
+import { type Action, about, collect, composeOptions, type Run, type StoreAction, waitMs, waitOption } from './command.ts';
 import { apply, diff } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import type { ComposeOptions } from './commands/compose.ts';
-import { addCompletionVerbs } from './commands/completion/index.ts';
+import { addCompletionCommands } from './commands/completion/index.ts';
 import { remove } from './commands/delete.ts';
 import { describe } from './commands/describe.ts';
 import { type DoctorOptions, doctor, storeOfAgent, usualCaDir } from './commands/doctor/index.ts';
@@ -48,6 +48,7 @@ import { addVolumeCommands } from './commands/volume.ts';
 import { watch } from './commands/watch.ts';
 import { why } from './commands/why.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
+import { addDevCommand } from './commands/dev/command.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
 
@@ -138,7 +139,7 @@ function revision(value: string): number {
 }
 
 /** Wrappers that open the store for a verb, run it and close the store; `ran` gets the exit code. */
-function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; run: Run; runOnStore: RunOnStore } {
+function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; run: Run; storeAction: StoreAction } {
   const argumentsOf = (command: Command): string[] => command.processedArgs.flat().filter((one): one is string => one !== undefined);
   const action: Action =
     (verb, storeOf) =>
@@ -159,20 +160,20 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
       (context, ...given) => verb(context, argumentsOf(given.at(-1) as Command), (given.at(-1) as Command).opts()),
       async (...given) => storeOf?.((given.at(-1) as Command).opts()),
     );
-  const runOnStore: RunOnStore =
+  const storeAction: StoreAction =
     (verb) =>
     async (...given) => {
       const command = given.at(-1) as Command;
       const context = await openStore(command.optsWithGlobals<GlobalFlags>(), host);
       try {
-        ran(await verb(context, argumentsOf(command), command.opts()));
+        ran(await verb(context, ...given));
       } catch (thrown) {
         throw explainDenied(await explainRefusal(thrown, context.connection));
       } finally {
         await context.store.close();
       }
     };
-  return { action, run, runOnStore };
+  return { action, run, storeAction };
 }
 
 /** Defines the program with its verbs; `ran` gets the exit code. */
@@ -199,7 +200,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
       'after',
       `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
     );
-  const { action, run, runOnStore } = runners(host, open, ran);
+  const { action, run, storeAction } = runners(host, open, ran);
   addRecordVerbs(program, run, host);
   addManifestVerbs(program, run, host);
   addRolloutCommands(program as unknown as TypedCommand, action);
@@ -220,22 +221,16 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addClusterVerbs(program, run, host.env);
   addMeshVerbs(program, run, host);
   addDoctor(program, run, host);
-  addStoreVerbs(program, { run, runOnStore }, host.env);
+  addStoreCommands(program as unknown as TypedCommand, action, storeAction, host.env);
   addComposeVerbs(program, host, ran);
   addStackVerbs(program, run, host);
-  addCompletionVerbs(program, {
+  addCompletionCommands(program as unknown as TypedCommand, {
     ...host,
     open: (flags) => openStore(flags, host),
-    parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
+    parser: () =>
+      build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran) as unknown as TypedCommand,
   });
-  program
-    .command('dev')
-    .description('run a cluster on this machine until interrupted: store, controller and agent')
-    .option('--dir <dir>', 'directory for its data, configuration and logs', './photoncloud-dev')
-    .action(async ({ dir }: { dir: string }) => {
-      const { dev } = await import('./commands/dev/index.ts');
-      ran(await dev({ dir, flags: program.opts<GlobalFlags>(), terminal: host.terminal, signal: host.signal }));
-    });
+  addDevCommand(program as unknown as TypedCommand, host, ran);
   return program;
 }
 

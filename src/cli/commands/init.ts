@@ -19,7 +19,7 @@ import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { Context } from '#cli/context.ts';
 import { type CaOptions, type Generation, nextGeneration, recordGeneration } from './cert/ca-generation.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, progressContext } from '#cli/output/result.ts';
 import { lacksOf } from './store/members.ts';
 import { storeFlags, withNewStore } from './store/new-store.ts';
 import { generationFields, printGeneration } from './cert/ca.ts';
@@ -140,7 +140,7 @@ async function initSecured(context: Context, options: InitOptions, record: Clust
     asAdministrator(own, source, async (administrator) => {
       const { admin, access, storeCa, members } = administrator;
       if (!admin || !access || members.some((member) => lacksOf(member, storeCa).length > 0)) {
-        if (context.output === 'table') printGeneration(context, generation);
+        printGeneration(progressContext(context), generation);
         await prepareMembers(own, administrator, { out, memberDir: undefined, dryRun: false });
         return exitCodes.failed;
       }

@@ -1,5 +1,5 @@
 // Command line definitions of `completion`, and of the hidden command that its scripts call.
-import { Argument, type Command } from 'commander';
+import { Argument, type Command } from '@commander-js/extra-typings';
 import type { Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
 import { idsOf, type OpenStore } from './ids.ts';
@@ -11,19 +11,20 @@ interface Completion {
   terminal: Terminal;
   open: OpenStore;
   /** Builds another copy of the program, which prints nothing. */
-  parser: () => Command;
+  parser: () => Command<[], GlobalFlags>;
 }
 
-export function addCompletionVerbs(program: Command, completion: Completion): void {
+/** Adds `completion`, and the hidden command that its scripts call. */
+export function addCompletionCommands(program: Command, completion: Completion): void {
   const { out } = completion.terminal;
   program
     .command('completion')
     .description('print the script that completes commands, options and names in a shell')
     .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
-    .action((shell: string) => out(scripts[shell] ?? ''));
+    .action((shell) => out(scripts[shell] ?? ''));
   program
     .command('__complete [words...]', { hidden: true })
-    .action(async (words: string[]) => out((await complete(words, completion)).map((line) => `${line}\n`).join('')));
+    .action(async (words) => out((await complete(words, completion)).map((line) => `${line}\n`).join('')));
 }
 
 async function complete(line: readonly string[], { env, open, parser }: Completion): Promise<string[]> {
@@ -39,7 +40,7 @@ async function complete(line: readonly string[], { env, open, parser }: Completi
   const { start, words: known, idsOf: records, paths } = continuation;
   if (paths) return [`:${paths}`];
   const typed = (line.at(-1) ?? '').replace(/^["']/, '');
-  const ids = records === undefined ? [] : await idsOf(records, program.opts<GlobalFlags>(), env, open);
+  const ids = records === undefined ? [] : await idsOf(records, program.opts(), env, open);
   const found = new Map([
     ...known.map(({ text, help = '' }) => [start + text, help] as const),
     ...ids.map((id) => [upToSlash(start + id, typed.length), ''] as const),

@@ -1,5 +1,5 @@
 // Finds what can continue an incomplete command line, from the definitions of the commands.
-import type { Argument, Command, Option } from 'commander';
+import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
 import type { Kind } from '#model/kinds.ts';
 import { allKinds, findKind, isJobName } from '#ops/records/kinds.ts';
 
@@ -47,7 +47,7 @@ const references: Readonly<Record<string, Reference>> = {
   kind: { prefixed: allKinds, words: allKinds },
 };
 
-const paths: Readonly<Record<string, 'files' | 'directories'>> = { file: 'files', path: 'files', bundle: 'files', dir: 'directories' };
+const paths: Readonly<Record<string, 'files' | 'directories'>> = { file: 'files', path: 'files', dir: 'directories' };
 
 /** `line`: the words after the program's name; the last one is incomplete. Afterwards, the program has the options of the line. */
 export function continuationOf(program: Command, line: readonly string[]): Continuation {

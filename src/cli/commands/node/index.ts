@@ -1,12 +1,11 @@
 // Command line definitions of `node`, and the commands that drain and remove nodes.
-import { type Command, Option } from '@commander-js/extra-typings';
+import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
-import { parseDuration } from '#model/duration.ts';
 import { exitCodes } from '#model/errors.ts';
 import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
 import { cordonNode, type DrainStarted, drainNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
 import type { Wait } from '#ops/wait/rows.ts';
-import { type Action, idArgument, positiveNumber, type Run, waitFlag } from '#cli/command.ts';
+import { type Action, durationFlag, idArgument, positiveNumber, type Run, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
 import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
@@ -49,11 +48,7 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
     .addOption(waitFlag())
     .action(action((context, node, { wait }) => drain(context, node, wait)));
   command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
-    .addOption(
-      new Option('--wait <timeout>', 'how long to wait until it is empty')
-        .argParser((text) => parseDuration(text, '--wait'))
-        .default(300_000, '"5m"'),
-    )
+    .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .action(action((context, node, { wait }) => leave(context, node, wait)));
   command('delete', 'revoke the certificates of a node, and delete it')
     .option('--force', 'even if its agent is running, or it has instances or data', false)

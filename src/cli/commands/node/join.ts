@@ -1,12 +1,12 @@
 // node token …, node approve|reject, node list --pending: the commands that let machines join.
-import { type Command, Option } from '@commander-js/extra-typings';
+import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
-import { age, parseDuration } from '#model/duration.ts';
+import { age } from '#model/duration.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Labels, WaitingMachine } from '#model/generated.ts';
 import { createToken, revokeToken, type TokenOptions } from '#ops/nodes/tokens.ts';
 import { approveMachine, listPendingMachines, rejectMachine } from '#ops/nodes/waiting-machines.ts';
-import { type Action, positiveNumber } from '#cli/command.ts';
+import { type Action, durationFlag, positiveNumber } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
 import { printChange, printResult, printsData, printWarnings } from '#cli/output/result.ts';
@@ -41,11 +41,7 @@ function newNodeOptions<A extends unknown[]>(command: Command<A>) {
 export function addJoinCommands(node: Command, action: Action, join: () => Promise<void>): void {
   const token = node.command('token').description('manage join tokens');
   newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
-    .addOption(
-      new Option('--ttl <duration>', 'how long the token is valid')
-        .argParser((text) => parseDuration(text, '--ttl'))
-        .default(3_600_000, '"1h"'),
-    )
+    .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
     .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
     .action(action((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl })));
   token

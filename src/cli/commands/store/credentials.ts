@@ -13,7 +13,7 @@ import { saveCredentials } from './client-config.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
 import { listKind } from '#ops/records/read.ts';
-import { renderData } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { asAdministrator } from './admin.ts';
 import type { CaSource, Issued } from './certificates.ts';
@@ -21,22 +21,22 @@ import type { CaSource, Issued } from './certificates.ts';
 export interface CredentialOptions {
   ca: CaSource;
   /** Directory for the files; absent: that of the current configuration file, which then names them. */
-  out: string | undefined;
+  out?: string;
   /** The operator's name; absent: the operator that `store secure` creates. */
-  name: string | undefined;
+  name?: string;
   lifetimeMs: number;
   /** Absent: keeps the current role. */
-  role: PersonRole | undefined;
+  role?: PersonRole;
   revoke: boolean;
   list: boolean;
 }
 
+/** Throws `unsupported` if the store does not accept the cluster's certificates. */
 export function storeCredentials(context: Context, options: CredentialOptions): Promise<number> {
-  const { clusterId, terminal, output } = context;
+  const { clusterId, terminal } = context;
   const { name, out, lifetimeMs, revoke, role } = options;
   const client: StoreClient = { kind: 'operator', ...(name !== undefined && { name }), ...(role && { role }) };
   const user = storeUser(clusterId, client);
-  const isData = output === 'json' || output === 'yaml';
   return asAdministrator(context, options.ca, async ({ storeCa, foreignCa, admin, access }) => {
     if (!admin || !access)
       throw new PhotonError('unsupported', 'etcd does not accept certificates of this cluster', {
@@ -45,14 +45,14 @@ export function storeCredentials(context: Context, options: CredentialOptions): 
     if (options.list) {
       const people = await access.people(user);
       const rows = people.map((one) => [{ text: one.user }, { text: one.role }]);
-      terminal.out(isData ? renderData(output, people) : renderTable(['USER', 'ROLE'], rows, terminal.colour));
+      printResult(context, people, () => terminal.out(renderTable(['USER', 'ROLE'], rows, terminal.colour)));
       return exitCodes.done;
     }
     if (revoke) {
       await access.revoke(client);
       const writes = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
       await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
-      terminal.out(isData ? renderData(output, { user, revoked: true }) : `${user} no longer has access to the store\n`);
+      printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
       return exitCodes.done;
     }
     await access.grant(client);
@@ -63,8 +63,9 @@ export function storeCredentials(context: Context, options: CredentialOptions): 
     const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
     const written = await saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
     const until = timestamp(issued.notAfter);
-    if (isData) terminal.out(renderData(output, { user, role: granted, config_file: written, expires_at: until }));
-    else terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`);
+    printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
+      terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`),
+    );
     return exitCodes.done;
   });
 }

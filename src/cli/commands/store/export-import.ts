@@ -10,7 +10,7 @@ import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/copy.ts';
 import type { StoreContext } from '#cli/context.ts';
 import { isDirectory, readAccess, readDirectoryExport, readFileExport, writeDirectoryExport, writeFileExport } from './export-format.ts';
-import { renderData } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { restoreUsers, saveUsers } from './restore-users.ts';
 import { count } from '#model/count.ts';
 
@@ -39,10 +39,10 @@ const rightsText = {
   open: 'authentication is off, so every client has full access: run photoncloud-ctl store secure',
 } as const;
 
-function printSummary({ output, terminal }: StoreContext, what: string, sum: Sum, more: TransferSummary): number {
+function printSummary(context: StoreContext, what: string, sum: Sum, more: TransferSummary): number {
+  const { terminal } = context;
   const { leased = 0, revision, clusters = [], rights } = more;
-  if (output === 'json' || output === 'yaml') terminal.out(renderData(output, { ...sum, ...more }));
-  else {
+  printResult(context, { ...sum, ...more }, () => {
     const at = revision === undefined ? '' : ` as of revision ${revision}`;
     terminal.out(`${count(sum.count, 'key')} ${what}${at}, sha256 ${sum.digest.slice(0, 16)}\n`);
     if (leased > 0)
@@ -51,7 +51,7 @@ function printSummary({ output, terminal }: StoreContext, what: string, sum: Sum
       );
     if (rights) terminal.out(`${rightsText[rights]}\n`);
     for (const cluster of clusters) terminal.out(`cluster ${cluster}: its epoch is raised, so that its programs trust this store\n`);
-  }
+  });
   return exitCodes.done;
 }
 

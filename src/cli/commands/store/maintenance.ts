@@ -3,26 +3,25 @@ import { exitCodes } from '#model/errors.ts';
 import { EtcdMaintenance, type MemberStatus } from '#store/etcd/maintenance.ts';
 import { bytesText } from '#model/bytes.ts';
 import type { StoreContext } from '#cli/context.ts';
-import { renderData } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 
-export async function storeStatus({ connection, output, terminal }: StoreContext): Promise<number> {
+/** Prints version, size and state of each endpoint. */
+export async function storeStatus(context: StoreContext): Promise<number> {
+  const { connection, terminal } = context;
   const maintenance = new EtcdMaintenance(connection);
   try {
-    const members = await maintenance.status();
-    if (output === 'json' || output === 'yaml') {
-      terminal.out(renderData(output, members));
-      return exitCodes.done;
-    }
-    const rows = members.map(({ endpoint, version, bytes, revision, leads, ...space }) => [
-      { text: endpoint },
-      { text: version },
-      { text: bytesText(bytes) },
-      { text: String(revision) },
-      { text: leads ? 'leader' : 'follower' },
-      stateOf(space),
-    ]);
-    terminal.out(renderTable(['ENDPOINT', 'VERSION', 'SIZE', 'REVISION', 'ROLE', 'STATE'], rows, terminal.colour));
+    printResult(context, await maintenance.status(), (members) => {
+      const rows = members.map(({ endpoint, version, bytes, revision, leads, ...space }) => [
+        { text: endpoint },
+        { text: version },
+        { text: bytesText(bytes) },
+        { text: String(revision) },
+        { text: leads ? 'leader' : 'follower' },
+        stateOf(space),
+      ]);
+      terminal.out(renderTable(['ENDPOINT', 'VERSION', 'SIZE', 'REVISION', 'ROLE', 'STATE'], rows, terminal.colour));
+    });
     return exitCodes.done;
   } finally {
     maintenance.close();
@@ -37,23 +36,31 @@ function stateOf({ full, reserved }: Pick<MemberStatus, 'full' | 'reserved'>): C
 }
 
 /** Deletes the history before a revision; by default all history. */
-export async function compactStore({ store, output, terminal }: StoreContext, asked: number | undefined): Promise<number> {
+export async function compactStore(context: StoreContext, asked: number | undefined): Promise<number> {
+  const { store, terminal } = context;
   const revision = asked ?? (await store.get('photoncloud')).revision;
   await store.compact(revision);
-  if (output === 'json' || output === 'yaml') terminal.out(renderData(output, { compacted: revision }));
-  else terminal.out(`compacted up to revision ${revision}; to return the space to the disk, run store defrag\n`);
+  printResult(context, { compacted: revision }, () =>
+    terminal.out(`compacted up to revision ${revision}; to return the space to the disk, run store defrag\n`),
+  );
   return exitCodes.done;
 }
 
-export async function defragmentStore({ connection, terminal }: StoreContext): Promise<number> {
+/** Defragments one endpoint after another, and prints their sizes before and after. */
+export async function defragmentStore(context: StoreContext): Promise<number> {
+  const { connection, terminal } = context;
   const maintenance = new EtcdMaintenance(connection);
   try {
     const before = await maintenance.status();
     await maintenance.defragment((endpoint) => terminal.err(`${endpoint}: defragmenting; it does not answer until this is done\n`));
-    for (const { endpoint, bytes } of await maintenance.status()) {
-      const previous = before.find((one) => one.endpoint === endpoint)?.bytes;
-      terminal.out(`${endpoint}: ${bytesText(previous)} → ${bytesText(bytes)}\n`);
-    }
+    const sizes = (await maintenance.status()).map(({ endpoint, bytes }) => ({
+      endpoint,
+      previous_bytes: before.find((one) => one.endpoint === endpoint)?.bytes,
+      bytes,
+    }));
+    printResult(context, sizes, () => {
+      for (const size of sizes) terminal.out(`${size.endpoint}: ${bytesText(size.previous_bytes)} → ${bytesText(size.bytes)}\n`);
+    });
     return exitCodes.done;
   } finally {
     maintenance.close();

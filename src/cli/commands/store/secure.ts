@@ -11,7 +11,7 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
 import { idsOfFound, listKind } from '#ops/records/read.ts';
-import { renderData } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
 import type { CaSource } from './certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
@@ -72,7 +72,7 @@ export async function prepareMembers(
   { storeCa, members, access }: Pick<Administrator, 'storeCa' | 'members' | 'access'>,
   { out, memberDir: named, dryRun }: Omit<SecureOptions, 'ca'>,
 ): Promise<number> {
-  const { terminal, output } = context;
+  const { terminal } = context;
   const name = await whatRuns(context, members, access);
   // The embedded store finds its files itself.
   const memberDir = named ?? (name === 'etcd' ? '/etc/etcd/tls' : undefined);
@@ -85,24 +85,22 @@ export async function prepareMembers(
     flags: flagsFor(member, memberDir),
   }));
   if (!dryRun) for (const host of new Set(lacking.map(({ member }) => member.host))) await writeMemberFiles(join(out, host), host, storeCa);
-  if (output === 'json' || output === 'yaml') {
-    terminal.out(renderData(output, { secured: false, members: instructions }));
-    return exitCodes.done;
-  }
-  for (const { endpoint, lacks, files, flags } of instructions) {
-    terminal.out(`${name} at ${endpoint} ${lacks.join(', and ')}\n`);
+  printResult(context, { secured: false, members: instructions }, () => {
+    for (const { endpoint, lacks, files, flags } of instructions) {
+      terminal.out(`${name} at ${endpoint} ${lacks.join(', and ')}\n`);
+      terminal.out(
+        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name}, and set these flags:\n`,
+      );
+      for (const flag of flags) terminal.out(`    ${flag}\n`);
+    }
+    const isDown = members.every(({ anonymous }) => anonymous.answer === 'none');
     terminal.out(
-      `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name}, and set these flags:\n`,
+      isDown
+        ? '\nStart the store with these flags.\n'
+        : '\nRestart the members one after another. Controllers, agents and sidecars reconnect within seconds.\n',
     );
-    for (const flag of flags) terminal.out(`    ${flag}\n`);
-  }
-  const isDown = members.every(({ anonymous }) => anonymous.answer === 'none');
-  terminal.out(
-    isDown
-      ? '\nStart the store with these flags.\n'
-      : '\nRestart the members one after another. Controllers, agents and sidecars reconnect within seconds.\n',
-  );
-  terminal.out('Then run the same command again: it sets the rights and turns authentication on.\n');
+    terminal.out('Then run the same command again: it sets the rights and turns authentication on.\n');
+  });
   return exitCodes.done;
 }
 
@@ -199,18 +197,14 @@ function textOf(step: StoreUserStep): string {
   }
 }
 
-function printPlan(
-  { terminal, output }: Context,
-  plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] },
-): number {
+function printPlan(context: Context, plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] }): number {
   const { isOn, steps, limits } = plan;
-  if (output === 'json' || output === 'yaml') {
-    terminal.out(renderData(output, { secured: isOn && steps.length === 0, authentication: isOn, changes: steps, limits }));
-    return exitCodes.done;
-  }
-  for (const step of steps) terminal.out(`${textOf(step)}\n`);
-  if (!isOn) terminal.out('authentication: turned on\n');
-  terminal.out(isOn && steps.length === 0 ? 'no changes are needed\n' : '\nNothing was changed: this was a dry run.\n');
+  const { terminal } = context;
+  printResult(context, { secured: isOn && steps.length === 0, authentication: isOn, changes: steps, limits }, () => {
+    for (const step of steps) terminal.out(`${textOf(step)}\n`);
+    if (!isOn) terminal.out('authentication: turned on\n');
+    terminal.out(isOn && steps.length === 0 ? 'no changes are needed\n' : '\nNothing was changed: this was a dry run.\n');
+  });
   return exitCodes.done;
 }
 
@@ -226,16 +220,15 @@ interface Secured {
   store: string;
 }
 
-function printSecured({ terminal, output }: Context, secured: Secured): number {
-  const { steps, limits, checked, configFile, nodes, version, store } = secured;
-  const code = checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
-  if (output === 'json' || output === 'yaml') {
-    const wrote = configFile === undefined ? {} : { config_file: configFile };
-    terminal.out(
-      renderData(output, { secured: true, version, nodes, changes: steps, checked: checked.count, wrong: checked.wrong, limits, ...wrote }),
-    );
-    return code;
-  }
+function printSecured(context: Context, secured: Secured): number {
+  const { steps, limits, checked, configFile, nodes, version } = secured;
+  const wrote = configFile === undefined ? {} : { config_file: configFile };
+  const result = { secured: true, version, nodes, changes: steps, checked: checked.count, wrong: checked.wrong, limits, ...wrote };
+  printResult(context, result, () => describeSecured(context, secured));
+  return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
+}
+
+function describeSecured({ terminal }: Context, { steps, limits, checked, configFile, nodes, store }: Secured): void {
   const line = (name: string, text: string): void => terminal.out(`  ${name.padEnd(16)} ${text}\n`);
   terminal.out('the store is secured\n');
   line(
@@ -251,5 +244,4 @@ function printSecured({ terminal, output }: Context, secured: Secured): number {
     terminal.out(`  - ${message}\n`);
     if (next !== undefined && limits[at + 1]?.next !== next) terminal.out(`    → ${next}\n`);
   }
-  return code;
 }

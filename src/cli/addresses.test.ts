@@ -6,11 +6,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { ClusterMeta } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { testContext } from './testing/context.ts';
+import { ctl, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { apply } from './commands/apply.ts';
-import { describe } from './commands/describe.ts';
-import { get } from './commands/get.ts';
 import { init } from './commands/init.ts';
 
 test('init sets the service range and refuses an invalid one; a manifest without the range keeps it', async (t) => {
@@ -32,10 +30,10 @@ test('get addresses lists all addresses, and describe service its own', async ()
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 5432 } });
   await putAs(context, keyOf('demo', 'service-address', '10.211.3.17'), { address: '10.211.3.17', service: 'db' });
   await putAs(context, keyOf('demo', 'service-address', '10.211.3.18'), { address: '10.211.3.18', service: 'old', released_at });
-  await get(context, 'addresses', []);
+  await ctl(context, 'get', 'addresses');
   assert.match(context.printed.out, /ADDRESS +SERVICE +RELEASED\n10\.211\.3\.17 +db +-\n10\.211\.3\.18 +old +2h/);
   context.printed.out = '';
-  await describe(context, 'service', ['db']);
+  await ctl(context, 'describe', 'service', 'db');
   assert.match(context.printed.out, /Address:\n.*\n +10\.211\.3\.17 +db/);
   assert.doesNotMatch(context.printed.out, /10\.211\.3\.18/);
 });

@@ -14,7 +14,6 @@ import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { get } from './commands/get.ts';
 
 const nowMs = Date.UTC(2026, 11, 1);
 const day = (days: number): string => timestamp(nowMs + days * 86_400_000);
@@ -176,7 +175,7 @@ test('renew revokes after some minutes, so that owners get replacements first, a
   await ctl(context, 'cert', 'renew', 'service/web');
   assert.match(context.printed.out, /revoked from 2026-12-01T00:10:00\.000Z on\n$/);
   context.printed.out = '';
-  await get(context, 'revoked-certificate', []);
+  await ctl(context, 'get', 'revoked-certificate');
   assert.deepEqual(
     table(context).map((cells) => cells[2]),
     ['in 10m', '0s', 'in 10m'],

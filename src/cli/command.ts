@@ -60,6 +60,12 @@ export function about(kind: Kind, verb: (context: Context, id: string, options: 
   return (context, [argument], options) => verb(context, idOf(kind, argument), options);
 }
 
+/** Splits arguments into a kind and its ids. Accepts `service/web` too, as ctl prints it. */
+export function splitKind(kind: string, ids: readonly string[]): { kind: string; ids: string[] } {
+  const at = kind.indexOf('/');
+  return at < 0 ? { kind, ids: [...ids] } : { kind: kind.slice(0, at), ids: [kind.slice(at + 1), ...ids] };
+}
+
 /** Collects the values of an option that may be given more than once. */
 export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];

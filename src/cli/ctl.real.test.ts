@@ -282,8 +282,8 @@ describe('records', () => {
     const shown = await ctl.ok(['status']);
     assert.match(shown, /service\/bad: invalid_record: \$ is not JSON/);
     assert.match(shown, /node\/typo: unknown_field: \$\.role; did you mean roles\?/);
-    const { findings } = (await ctl.json(['status'])) as { findings: { about: string; reason: string }[] };
-    assert.deepEqual(findings.map(({ about, reason }) => `${about} ${reason}`).sort(), [
+    const { findings } = (await ctl.json(['status'])) as { findings: { subject: string; reason: string }[] };
+    assert.deepEqual(findings.map(({ subject, reason }) => `${subject} ${reason}`).sort(), [
       'node/typo unknown_field',
       `photoncloud/clusters/${ctl.cluster}/service/web unknown_key`,
       'service/bad invalid_record',

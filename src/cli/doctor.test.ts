@@ -16,11 +16,11 @@ import { generateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
-import { servesOneUser } from './commands/doctor/store.ts';
-import { testContext } from './testing/context.ts';
+import { servesOneUser } from './commands/doctor/machine.ts';
+import { ctl, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { runHere } from './testing/run.ts';
-import { doctor, storeOfAgent } from './commands/doctor/index.ts';
+import { storeOfAgent } from './commands/doctor/agent.ts';
 
 const context = testContext({ output: 'json' });
 const now = context.clock.now();
@@ -109,7 +109,7 @@ async function records(node: IssuedLeaf, web: IssuedLeaf): Promise<void> {
 
 async function ask(...topics: string[]): Promise<{ code: number; findings: Finding[] }> {
   context.printed.out = '';
-  const code = await doctor(context, topics, { agentConfig, caDir, env: {} });
+  const code = await ctl(context, 'doctor', ...topics, '--agent-config', agentConfig, '--ca-dir', caDir);
   return { code, findings: JSON.parse(context.printed.out) as Finding[] };
 }
 
@@ -137,7 +137,7 @@ test('a key that other users can read fails with exit code 1, in text output too
     assert.equal(code, 1);
     assert.deepEqual(troubles(findings), ['key_files fail', 'assignment warn']);
     const people = testContext({ store: context.store });
-    assert.equal(await doctor(people, ['cert'], { agentConfig, caDir, env: {} }), 1);
+    assert.equal(await ctl(people, 'doctor', 'cert', '--agent-config', agentConfig, '--ca-dir', caDir), 1);
     assert.match(
       people.printed.out,
       new RegExp(`^FAIL  key_files +${serviceKey}: other users .* \\(mode 0644\\)\\n +do: chmod 600 ${serviceKey}`),
@@ -196,10 +196,10 @@ test('an empty trust bundle is reported; a node without its identity must join a
 });
 
 test("doctor uses the store of the agent's configuration, and refuses an invalid configuration", async () => {
-  assert.deepEqual(await storeOfAgent({ agentConfig, env: {} }, now), { cluster_id: 'demo', endpoints: ['http://10.0.0.1:2379'] });
-  await assert.rejects(storeOfAgent({ agentConfig: join(paths.meshConfig, 'web.toml'), env: {} }, now), { code: 'invalid_config' });
+  assert.deepEqual(await storeOfAgent({ agentConfig, env: {} }), { cluster_id: 'demo', endpoints: ['http://10.0.0.1:2379'] });
+  await assert.rejects(storeOfAgent({ agentConfig: join(paths.meshConfig, 'web.toml'), env: {} }), { code: 'invalid_config' });
   const other = testContext({ output: 'json', clusterId: 'other' });
-  await doctor(other, ['machine'], { agentConfig, caDir, env: {} });
+  await ctl(other, 'doctor', 'machine', '--agent-config', agentConfig, '--ca-dir', caDir);
   assert.match(other.printed.out, /the agent on this machine belongs to cluster demo, not other/);
 });
 

@@ -9,9 +9,8 @@ import { exitCodeOfRun, newOutput, runProgress } from './commands/job/progress.t
 import { parseManifests } from './apply/manifest.ts';
 import { printable } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
-import { type TestContext, testContext } from './testing/context.ts';
+import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { get } from './commands/get.ts';
 import { listJobs, runJob, stopRun } from './commands/job/index.ts';
 import { jobLogs } from './commands/job/logs.ts';
 import { planChanges, writeChanges } from './apply/write.ts';
@@ -160,7 +159,7 @@ test('list shows all jobs with schedule and last run, or the runs of one job, ne
   await listJobs(context, 'report');
   assert.match(context.printed.out, /\na-second +running +0\/1 succeeded, 1 running.*\nfirst +succeeded.*4s/);
   context.printed.out = '';
-  await get(context, 'jobs', []);
+  await ctl(context, 'get', 'jobs');
   assert.ok(/report/.test(context.printed.out) && !/web/.test(context.printed.out));
 });
 

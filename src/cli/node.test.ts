@@ -7,7 +7,6 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { parseManifests } from './apply/manifest.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { get } from './commands/get.ts';
 import { planChanges } from './apply/write.ts';
 
 const nodeKey = keyOf('demo', 'node', 'n');
@@ -199,12 +198,12 @@ test('apply refuses services that wait for each other, across documents and the 
 test('get instance SERVICE distinguishes a service without instances from one that does not exist', async () => {
   const context = testContext();
   await putAs(context, keyOf('demo', 'service', 'db'), { ...web, name: 'db' });
-  await assert.rejects(get(context, 'instance', ['db']), { message: 'db has no instances' });
-  await assert.rejects(get(context, 'instance', ['dbb']), /there is no instance\/dbb/);
+  await assert.rejects(ctl(context, 'get', 'instance', 'db'), { message: 'db has no instances' });
+  await assert.rejects(ctl(context, 'get', 'instance', 'dbb'), /there is no instance\/dbb/);
   await putAs(context, keyOf('demo', 'instance', 'db', 'db-0-aaaaaa'), '{}');
-  await assert.rejects(get(context, 'instance', ['dbb']), /did you mean db\?$/);
-  await assert.rejects(get(context, 'instance', ['db-0-aaaaab']), /did you mean db-0-aaaaaa\?$/);
-  await assert.rejects(get(context, 'instance', ['db/db-0-aaaaab']), /did you mean db\/db-0-aaaaaa\?$/);
+  await assert.rejects(ctl(context, 'get', 'instance', 'dbb'), /did you mean db\?$/);
+  await assert.rejects(ctl(context, 'get', 'instance', 'db-0-aaaaab'), /did you mean db-0-aaaaaa\?$/);
+  await assert.rejects(ctl(context, 'get', 'instance', 'db/db-0-aaaaab'), /did you mean db\/db-0-aaaaaa\?$/);
 });
 
 test('apply warns only of upstreams that do not exist', async () => {

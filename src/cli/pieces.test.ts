@@ -11,7 +11,7 @@ import { kinds } from '#model/kinds.ts';
 import { describeDifference, differences } from '#ops/records/differences.ts';
 import { sameJson } from '#model/json.ts';
 import { age, parseDuration } from '#model/duration.ts';
-import { isAbout, parseSubject } from './output/events.ts';
+import { isAbout, parseSubject } from '#ops/events.ts';
 import { allKinds, documentKind, findKind, kindOf, parseIds, parseWholeIds } from '#ops/records/kinds.ts';
 import { segmentsOf } from './apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';

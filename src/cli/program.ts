@@ -3,50 +3,50 @@
 // after the verb.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { Argument, Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemRandom } from '#platform/random.ts';
 import { version } from '#platform/version.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
-import { topics } from '#plan/doctor/doctor.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
 import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds, idOf } from '#ops/records/kinds.ts';
-import { addAuditVerbs, addNodeCommands } from './commands/node/index.ts';
+import { addAuditCommands } from './commands/audit/index.ts';
+import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
-import { type Action, about, collect, composeOptions, type Run, type StoreAction, waitMs, waitOption } from './command.ts';
+import { type Action, about, collect, composeOptions, type Run, splitKind, type StoreAction, waitMs, waitOption } from './command.ts';
 import { apply, diff } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import type { ComposeOptions } from './commands/compose.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
 import { remove } from './commands/delete.ts';
-import { describe } from './commands/describe.ts';
-import { type DoctorOptions, doctor, storeOfAgent, usualCaDir } from './commands/doctor/index.ts';
+import { addDescribeCommand } from './commands/describe.ts';
+import { addDoctorCommand } from './commands/doctor/index.ts';
 import { edit } from './commands/edit.ts';
-import { events } from './commands/events.ts';
-import { get } from './commands/get.ts';
+import { addEventsCommand } from './commands/events.ts';
+import { addGetCommand } from './commands/get.ts';
 import { addInitCommand } from './commands/init.ts';
 import { listJobs, runJob, stopRun } from './commands/job/index.ts';
 import { jobLogs } from './commands/job/logs.ts';
-import { explainLive, meshConnections, meshEndpoints, type MeshOptions, meshPolicies } from './commands/mesh.ts';
-import { explainPolicy, suggest } from './commands/policy.ts';
+import { addMeshCommands } from './commands/mesh.ts';
+import { addPolicyCommands } from './commands/policy.ts';
 import { put } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
 import type { Command as TypedCommand } from '@commander-js/extra-typings';
 import { addStackVerbs } from './commands/stack/index.ts';
-import { status } from './commands/status.ts';
+import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top/index.ts';
 import { addVolumeCommands } from './commands/volume.ts';
-import { watch } from './commands/watch.ts';
-import { why } from './commands/why.ts';
+import { addWatchCommand } from './commands/watch.ts';
+import { addWhyCommand } from './commands/why.ts';
+import { storeInspector } from './store-inspector.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 import { addDevCommand } from './commands/dev/command.ts';
 
@@ -119,6 +119,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
     return {
       ...opened,
       clusterId,
+      inspector: storeInspector(clusterId, opened.connection),
       over,
       configFile: configFileFor(flags, env),
       random: systemRandom,
@@ -201,6 +202,10 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
       `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
     );
   const { action, run, storeAction } = runners(host, open, ran);
+  const typed = program as unknown as TypedCommand;
+  addGetCommand(typed, action);
+  addWatchCommand(typed, action);
+  addDescribeCommand(typed, action);
   addRecordVerbs(program, run, host);
   addManifestVerbs(program, run, host);
   addRolloutCommands(program as unknown as TypedCommand, action);
@@ -209,7 +214,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addNodeCommands(program as unknown as TypedCommand, action, () =>
     become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))),
   );
-  addAuditVerbs(program, run);
+  addAuditCommands(typed, action);
   addLogsCommand(program as unknown as TypedCommand, action);
   addPortForwardCommand(program as unknown as TypedCommand, action);
   addTopCommand(program as unknown as TypedCommand, action);
@@ -218,9 +223,12 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addJobVerbs(program, run);
   addCertCommands(program as unknown as TypedCommand, action, host.env);
   addInitCommand(program as unknown as TypedCommand, action, host.env);
-  addClusterVerbs(program, run, host.env);
-  addMeshVerbs(program, run, host);
-  addDoctor(program, run, host);
+  addStatusCommand(typed, action);
+  addWhyCommand(typed, action);
+  addEventsCommand(typed, action);
+  addPolicyCommands(typed, action, host.env);
+  addMeshCommands(typed, action, host.env);
+  addDoctorCommand(typed, action, host.env);
   addStoreCommands(program as unknown as TypedCommand, action, storeAction, host.env);
   addComposeVerbs(program, host, ran);
   addStackVerbs(program, run, host);
@@ -256,21 +264,6 @@ function addComposeVerbs(program: Command, { env, terminal }: Host, ran: (code: 
 }
 
 function addRecordVerbs(program: Command, run: Run, { env, stdin }: Host): void {
-  /** Splits arguments into a kind and its ids. Accepts `service/web` too, as ctl prints it. */
-  const first = ([kind = '', ...ids]: string[]): [string, string[]] =>
-    kind.includes('/') ? [kind.slice(0, kind.indexOf('/')), [kind.slice(kind.indexOf('/') + 1), ...ids]] : [kind, ids];
-  program
-    .command('get <kind> [ids...]')
-    .description('print records')
-    .action(run((context, args) => get(context, ...first(args))));
-  program
-    .command('watch <kind> [ids...]')
-    .description('print records, then every change until interrupted')
-    .action(run((context, args) => watch(context, ...first(args))));
-  program
-    .command('describe <kind> [ids...]')
-    .description('print records with their status, events and related records')
-    .action(run((context, args) => describe(context, ...first(args))));
   program
     .command('put <kind> [id]')
     .description('write one record, from a file or stdin')
@@ -287,14 +280,22 @@ function addRecordVerbs(program: Command, run: Run, { env, stdin }: Host): void 
     .description('delete records')
     .option('--force', 'also delete records of controllers and agents, and records that the cluster still needs', false)
     .addOption(waitOption())
-    .action(run((context, args, { force, wait }) => remove(context, ...first(args), { force: force === true, ...waitMs(wait) })));
+    .action(
+      run((context, [name = '', ...rest], { force, wait }) => {
+        const { kind, ids } = splitKind(name, rest);
+        return remove(context, kind, ids, { force: force === true, ...waitMs(wait) });
+      }),
+    );
   program
     .command('edit <kind> [id]')
     .description('edit a record in $EDITOR')
     .option('--force', 'also edit records of controllers and agents', false)
     .action(
-      run((context, args, { force }) => {
-        const [kind, [id]] = first(args);
+      run((context, [name = '', ...rest], { force }) => {
+        const {
+          kind,
+          ids: [id],
+        } = splitKind(name, rest);
         return edit(context, kind, id, { force: force === true, editor: env['VISUAL'] || env['EDITOR'] || 'vi' });
       }),
     );
@@ -358,96 +359,6 @@ function addJobVerbs(program: Command, run: Run): void {
     .description('stop a run')
     .addOption(waitOption())
     .action(run((context, [name = ''], { wait }) => stopRun(context, name, waitMs(wait))));
-}
-
-function addClusterVerbs(program: Command, run: Run, env: Host['env']): void {
-  program
-    .command('status')
-    .description('show nodes, services and problems')
-    .action(run((context) => status(context)));
-  program
-    .command('why <subject...>')
-    .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
-    .action(run((context, args) => why(context, args)));
-  program
-    .command('events')
-    .description('print recent events, newest last')
-    .option('-f, --follow', 'also print new events, until interrupted', false)
-    .option(
-      '--for <subject>',
-      'print only events of: web, service/web (with its instances), node/node-1, instance/web-0-k3f9x2, job-run/backup/nightly',
-    )
-    .action(
-      run((context, _args, { follow, for: about }) =>
-        events(context, { follow: follow === true, ...(typeof about === 'string' && { about }) }),
-      ),
-    );
-  const policy = program.command('policy').description('explain and suggest policies for calls between services');
-  policy
-    .command('explain <source> <target>')
-    .description('show how a call is secured, whether it is allowed, and by which rules; * as source is a caller without an identity')
-    .option('--live', 'ask the sidecars of this machine instead of evaluating the records', false)
-    .option('--agent-config <file>', `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`)
-    .action(
-      run(
-        (context, args, { live, agentConfig }) => {
-          const [source = '', target = ''] = args.map((one) => idOf('service', one));
-          return live === true
-            ? explainLive(context, source, target, meshOptions(agentConfig, env))
-            : explainPolicy(context, source, target);
-        },
-        async ({ live, agentConfig }) => (live === true ? storeOfAgent(meshOptions(agentConfig, env), systemClock.now()) : undefined),
-      ),
-    );
-  policy
-    .command('suggest')
-    .description('print the policies that allow the calls of the last day, for apply; then mesh_access: deny refuses only others')
-    .action(run((context) => suggest(context)));
-}
-
-function meshOptions(agentConfig: unknown, env: Host['env']): MeshOptions {
-  return { agentConfig: agentConfig as string | undefined, env };
-}
-
-function addMeshVerbs(program: Command, run: Run, { env }: Host): void {
-  const mesh = program.command('mesh').description('show calls on this machine, as its sidecars report them');
-  const verbs = [
-    ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
-    ['policies', 'show how calls from and to a service are secured, and by which rule', meshPolicies],
-    ['connections', 'list open connections from and to a service', meshConnections],
-  ] as const;
-  for (const [name, description, show] of verbs) {
-    mesh
-      .command(`${name} <service>`)
-      .description(description)
-      .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
-      .action(
-        run(
-          (context, [service], { agentConfig }) => show(context, idOf('service', service), meshOptions(agentConfig, env)),
-          ({ agentConfig }) => storeOfAgent(meshOptions(agentConfig, env), systemClock.now()),
-        ),
-      );
-  }
-}
-
-function addDoctor(program: Command, run: Run, { env }: Host): void {
-  const options = ({ agentConfig, caDir }: Record<string, unknown>): DoctorOptions => ({
-    agentConfig: agentConfig as string | undefined,
-    caDir: caDir as string | undefined,
-    env,
-  });
-  program
-    .command('doctor')
-    .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
-    .addArgument(new Argument('[topics...]', 'topics to check; all by default').choices(topics))
-    .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
-    .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
-    .action(
-      run(
-        (context, asked, given) => doctor(context, asked, options(given)),
-        (given) => storeOfAgent(options(given), systemClock.now()),
-      ),
-    );
 }
 
 /** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */

@@ -8,7 +8,6 @@ import { keyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { status } from './commands/status.ts';
 
 const web = (image: string, change: Partial<Service> = {}): Service => ({
   name: 'web',
@@ -200,7 +199,7 @@ test('status shows what keeps instances from being ready; history shows the runn
   for (const id of ['web-0', 'web-1']) await putAs(context, keyOf('demo', 'instance', 'web', id), { ...stuck, instance_id: id });
   await ctl(context, 'rollout', 'status', 'web');
   assert.match(context.printed.out, /progressing.*image_missing: no such image app:2/);
-  await status(context);
+  await ctl(context, 'status');
   assert.match(
     context.printed.out,
     /Needs attention:\n {2}service\/web: image_missing: web-0 and 1 more: no such image app:2\n {4}do: push the image/,

@@ -4,11 +4,8 @@ import { PhotonError } from '#model/errors.ts';
 import type { Event } from '#model/generated.ts';
 import { keyOf, leaderKey } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { type TestContext, testContext } from './testing/context.ts';
+import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { describe } from './commands/describe.ts';
-import { events } from './commands/events.ts';
-import { why } from './commands/why.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 
 const at = Date.UTC(2026, 11, 1);
@@ -75,7 +72,7 @@ test('events lists newest last, for all records or one; a service includes its i
   await cluster(context);
   const ask = async (about?: string): Promise<string[]> => {
     context.printed.out = '';
-    assert.equal(await events(context, { follow: false, ...(about !== undefined && { about }) }), 0);
+    assert.equal(await ctl(context, 'events', ...(about === undefined ? [] : ['--for', about])), 0);
     return subjects(context.printed.out);
   };
   assert.equal((await ask()).length, 5);
@@ -95,7 +92,7 @@ test('events: a repeated event moves to the end; JSON output is a list, empty wi
   await tell(context, { kind: 'service', id: 'web', reason: 'scaled' });
   const read = async (about: string): Promise<Event[]> => {
     context.printed.out = '';
-    await events(context, { follow: false, about });
+    await ctl(context, 'events', '--for', about);
     return JSON.parse(context.printed.out) as Event[];
   };
   assert.deepEqual(
@@ -113,14 +110,14 @@ test('events: a repeated event moves to the end; JSON output is a list, empty wi
 test('events refuses subjects that cannot have events', async () => {
   const context = testContext();
   for (const about of ['service', 'revision/web', 'job-run/backup', 'nothing/web', 'instance/a/b/c'])
-    await assert.rejects(events(context, { follow: false, about }), (error) => error instanceof PhotonError && error.exitCode === 2, about);
+    await assert.rejects(ctl(context, 'events', '--for', about), (error) => error instanceof PhotonError && error.exitCode === 2, about);
 });
 
 test('events -f prints the existing events, then each new one once, until interrupted', async () => {
   const stop = new AbortController();
   const context = testContext({ signal: stop.signal });
   await cluster(context);
-  const ended = events(context, { follow: true, about: 'service/web' });
+  const ended = ctl(context, 'events', '-f', '--for', 'service/web');
   await context.clock.advance(1000);
   await tell(context, { kind: 'service', id: 'shop', reason: 'created' });
   await tell(context, { kind: 'instance', id: 'web-0-aaaaaa', service: 'web', reason: 'ready' });
@@ -134,10 +131,10 @@ test('events -f prints the existing events, then each new one once, until interr
 test('describe shows the events of a record', async () => {
   const context = testContext();
   await cluster(context);
-  await describe(context, 'node', ['node-1']);
+  await ctl(context, 'describe', 'node', 'node-1');
   assert.match(context.printed.out, /Events:\n.*LAST[\s\S]*node\/node-1 +active/);
   context.printed.out = '';
-  await describe(context, 'service', ['web']);
+  await ctl(context, 'describe', 'service', 'web');
   assert.match(context.printed.out, /Events:[\s\S]*instance\/web-0-aaaaaa +placed[\s\S]*service\/web +created/);
 });
 
@@ -146,7 +143,7 @@ test('why gives the same answer for each way to name a record, and suggests the 
   await cluster(context);
   const ask = async (...args: string[]): Promise<string> => {
     context.printed.out = '';
-    assert.equal(await why(context, args), 0);
+    assert.equal(await ctl(context, 'why', ...args), 0);
     return context.printed.out;
   };
   const answer = await ask('web');
@@ -165,16 +162,16 @@ test('why gives the same answer for each way to name a record, and suggests the 
     [['instance/web-0-aaaaab'], /did you mean web-0-aaaaaa\?/],
     [['job-run/backup/nightly'], /there is no job-run\/backup\/nightly/],
   ] as const)
-    await assert.rejects(why(context, args), message);
+    await assert.rejects(ctl(context, 'why', ...args), message);
   for (const args of [['revision/web/x'], ['service/web/x'], ['job-run/x'], ['nothing/web'], ['service/']])
-    await assert.rejects(why(context, args), (error) => error instanceof PhotonError && error.exitCode === 2, args.join());
+    await assert.rejects(ctl(context, 'why', ...args), (error) => error instanceof PhotonError && error.exitCode === 2, args.join());
 });
 
 test('why reports a cluster that does not exist', async () => {
   const context = testContext();
   await putAs(context, keyOf('other', 'cluster'), { cluster_id: 'other', environment: 'dev', created_at: '2026-01-01T00:00:00Z' });
   await assert.rejects(
-    why(context, ['web']),
+    ctl(context, 'why', 'web'),
     (error) => error instanceof PhotonError && /cluster demo has no meta record/.test(error.message),
   );
 });
@@ -183,7 +180,7 @@ test('why shows how often a reason occurred, and its latest message', async () =
   const context = testContext();
   await cluster(context);
   await tell(context, { kind: 'service', id: 'web', reason: 'rollout_started', message: 'from revision a to b', count: 8 });
-  await why(context, ['web']);
+  await ctl(context, 'why', 'web');
   assert.match(context.printed.out, /rollout_started \(8 times\), the last: from revision a to b\n/);
 });
 
@@ -191,7 +188,7 @@ test('why supports JSON output, and works with a leading controller', async () =
   const context = testContext({ output: 'json' });
   await cluster(context);
   await putAs(context, leaderKey('demo'), 'controller-1');
-  await why(context, ['web']);
+  await ctl(context, 'why', 'web');
   const answer = JSON.parse(context.printed.out) as { kind: string; id: string; blocked: { reason: string }[]; history: Event[] };
   assert.deepEqual([answer.kind, answer.id], ['service', 'web']);
   assert.deepEqual(answer.blocked.map(({ reason }) => reason).sort(), ['image_missing', 'not_seen']);
@@ -200,6 +197,6 @@ test('why supports JSON output, and works with a leading controller', async () =
     ['placed', 'created'],
   );
   const before = context.memory.revision;
-  await why(context, ['node/node-1']);
+  await ctl(context, 'why', 'node/node-1');
   assert.equal(context.memory.revision, before, 'nothing is written');
 });

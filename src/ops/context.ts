@@ -1,10 +1,22 @@
 // What every operation gets from its caller, the CLI or an API.
 import type { Clock, Random, Store } from '#platform/ports.ts';
+import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
+
+/** Reads what only etcd's own API knows. Each call throws the `store_*` errors. */
+export interface StoreInspector {
+  /** Its members, whether it authenticates clients, and whether it is full. Every client may ask. */
+  state(): Promise<StoreAccessFacts>;
+  /** The people with access; only `user` if that person may not list the others. */
+  people(user: string): Promise<StorePerson[]>;
+}
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */
 export interface OpContext {
   store: Store;
+  /** Without it, `diagnoseCluster` reports these facts as not checked, and other operations do not notice a full store. */
+  inspector?: StoreInspector;
   clusterId: string;
   clock: Clock;
   random: Random;

@@ -4,8 +4,15 @@
 // Writing records
 
 // Reading records
+export { followEvents, listEvents } from './events.ts';
+export { describeRecords } from './records/describe.ts';
+export { getRecords, listRecords } from './records/get.ts';
+export { watchRecords } from './records/watch.ts';
 
 // Explaining
+export { diagnoseCluster } from './doctor/diagnose.ts';
+export { clusterStatus } from './status.ts';
+export { explainSubject } from './why.ts';
 
 // Rollouts
 export { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
@@ -24,6 +31,9 @@ export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 
 // Policies and audit
+export { listAudit, verifyAudit } from './audit/read.ts';
+export { explainPolicy } from './policies/explain.ts';
+export { suggestMissingPolicies } from './policies/suggestions.ts';
 
 // Through agents
 export { findDebugInstance } from './agents/debug.ts';

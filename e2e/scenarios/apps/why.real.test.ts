@@ -26,8 +26,8 @@ import { revokeLease } from '#e2e/harness/records.ts';
 interface Answer {
   desired: string[];
   actual: string[];
-  blocked: { what: string; reason: string; why: string; since?: string; retry_at?: string; advice: string }[];
-  next: { what: string; when: string }[];
+  blocked: { subject: string; reason: string; message: string; since?: string; retry_at?: string; advice: string }[];
+  next: { action: string; when: string }[];
   history: { kind: string; id: string; reason: string }[];
 }
 
@@ -145,15 +145,15 @@ test('ctl why reports a service in its desired state, and ctl events lists its h
   }
   const answer = await why('web');
   assert.deepEqual(answer.blocked, []);
-  assert.equal(answer.next[0]?.what, 'nothing to do, as it matches the desired state');
+  assert.equal(answer.next[0]?.action, 'nothing to do, as it matches the desired state');
   await readable('service web', /desired +3 instances/, /3 of 3 ready/, /history/);
   assert.match((await ctl('describe', 'service', 'web')).stdout, /Events:[\s\S]*rollout_complete/);
 });
 
 test('if no node fits, ctl why shows what the nodes lack', async () => {
   const { found } = await obstacle('huge', 'no_node');
-  assert.match(found.why, worded(/none of 3 nodes fits: 3 do not have enough free CPU or memory/));
-  assert.match(found.why, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 desired/));
+  assert.match(found.message, worded(/none of 3 nodes fits: 3 do not have enough free CPU or memory/));
+  assert.match(found.message, worded(/node-2 has too little room: \d+ of 16000 millicores free, 64000 desired/));
   await readable('huge', /no_node, for \d+s/, /do: add a larger node/);
   assert.equal((await ctl('delete', 'service', 'huge')).code, 0);
 });
@@ -164,7 +164,7 @@ test('if an image is missing, ctl why names it and suggests pushing it', async (
     return all[0]?.reason_code === 'image_missing' ? all : undefined;
   });
   const { found } = await obstacle('ghost', 'image_missing');
-  assert.equal(found.what, instance?.instance_id);
+  assert.equal(found.subject, instance?.instance_id);
   await readable('ghost', /image_missing/, /localhost\/no-such-image/, /do: (push the image|check that the node reaches the registry)/);
   const { answer } = await obstacle(`instance/${instance?.instance_id}`, 'image_missing');
   await eventually(cluster, 'its event', async () => (await why('ghost')).history.some(({ reason }) => reason === 'image_missing'));
@@ -187,7 +187,7 @@ test('a new container that does not listen never replaces a ready instance', asy
 
 test('ctl why explains an app that listens only on loopback, and an image that needs more capabilities', async () => {
   const { found } = await obstacle('inward', 'probe_failed');
-  assert.match(found.why, worded(/listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/));
+  assert.match(found.message, worded(/listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/));
   await obstacle('giver', 'exited', (one) =>
     /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(one.advice),
   );
@@ -196,7 +196,7 @@ test('ctl why explains an app that listens only on loopback, and an image that n
 
 test('if another process uses a port, ctl why names the port and suggests freeing it', async () => {
   const { found } = await obstacle('fixed', 'port_taken');
-  assert.match(found.why, worded(/127\.0\.0\.171:\d+ is in use by another process/));
+  assert.match(found.message, worded(/127\.0\.0\.171:\d+ is in use by another process/));
   await readable('fixed', /port_taken/, /do: free the port/);
   assert.equal((await ctl('delete', 'service', 'fixed')).code, 0);
 });
@@ -216,7 +216,7 @@ test('if a service record is invalid, ctl why names the field and the command th
   assert.ok(before);
   await putByHand(cluster, 'services/still', { ...before, replicas: 'three' });
   const { found } = await obstacle('still', 'invalid_record');
-  assert.match(found.why, /\$\.replicas/);
+  assert.match(found.message, /\$\.replicas/);
   assert.match(found.advice, /photoncloud-ctl edit service still/);
   await readable('still', /its instances do not change/);
   await putByHand(cluster, 'services/still', before);
@@ -233,7 +233,7 @@ test('ctl why shows the progress and the end of a node drain', async () => {
     const answer = await why('node/node-1');
     if (answer.blocked.length === 0) return answer;
     assert.ok(
-      answer.next.some(({ what }) => what === 'the drain is done'),
+      answer.next.some(({ action }) => action === 'the drain is done'),
       JSON.stringify(answer),
     );
     return undefined;
@@ -254,11 +254,11 @@ test('if a node is lost, ctl why shows when its instances will be replaced', asy
   // For twice `lease_s` after its election, a leader regards no node as lost.
   await cluster.setTimings({ lease_s: 2, node_grace_s: 3600 });
   const { answer, found } = await obstacle('node/node-3', 'node_lost', ({ since }) => since !== undefined);
-  const step = answer.next.find(({ what }) => what.includes(lost.instance_id));
-  assert.match(step?.what ?? '', /counts as failed unless its agent returns; web-\S+ is replaced on another node/);
+  const step = answer.next.find(({ action }) => action.includes(lost.instance_id));
+  assert.match(step?.action ?? '', /counts as failed unless its agent returns; web-\S+ is replaced on another node/);
   assert.equal(step?.when, found.retry_at);
   const ofService = await obstacle('web', 'node_lost');
-  assert.ok(ofService.answer.next.some(({ what }) => what.includes('node-3 counts as failed')));
+  assert.ok(ofService.answer.next.some(({ action }) => action.includes('node-3 counts as failed')));
   const graceS = (Date.parse(step?.when ?? '') - Date.parse(found.since ?? '')) / 1000;
   assert.equal(Math.round(graceS / 60), 60, `the announced time is ${graceS} s after the loss`);
   await cluster.setTimings({ node_grace_s: 0 });

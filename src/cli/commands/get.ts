@@ -1,33 +1,24 @@
 // get KIND [ID…]: prints records.
+import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import type { Service } from '#model/generated.ts';
-import { idFields } from '#model/keys.ts';
+import { getRecords, type Selection } from '#ops/records/get.ts';
+import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { isJobName, kindOf, parseIds } from '#ops/records/kinds.ts';
-import { checkExists, entryOf, findRecords, type Found, listKind } from '#ops/records/read.ts';
+import { printResult } from '#cli/output/result.ts';
 import { printRecords } from '#cli/output/view.ts';
 
-/** Prints all records of a kind, those below the given ids, or single ones. Throws if an id matches no record. */
-export async function get(context: Context, kindName: string, args: readonly string[]): Promise<number> {
-  const kind = kindOf(kindName);
-  const named = args.length === 0 && idFields(kind).length === 0 ? [[]] : args.map((argument) => parseIds(kind, argument));
-  if (named.length === 0) {
-    const all = await listKind(context, kind);
-    if (all.length === 0) await checkExists(context);
-    await printRecords(context, kind, isJobName(kindName) ? all.filter(isJob) : all, { single: false });
-    return exitCodes.done;
-  }
-  const all: Found[] = [];
-  let single = false;
-  for (const ids of named) {
-    const { found, one } = await findRecords(context, kind, ids);
-    all.push(...found);
-    single = one && named.length === 1;
-  }
-  await printRecords(context, kind, all, { single });
-  return exitCodes.done;
+/** Adds `get`. */
+export function addGetCommand(program: Command, action: Action): void {
+  program
+    .command('get <kind> [ids...]')
+    .description('print records')
+    .action(action((context, kind, ids) => get(context, splitKind(kind, ids))));
 }
 
-function isJob(found: Found): boolean {
-  return (entryOf(found)?.record as Service | undefined)?.kind === 'job';
+/** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */
+export async function get(context: Context, selection: Selection): Promise<number> {
+  const { kind, single, records } = await getRecords(context, selection);
+  const documents = records.map(({ record }) => record);
+  await printResult(context, single ? documents[0] : documents, () => printRecords(context, kind, records));
+  return exitCodes.done;
 }

@@ -1,24 +1,53 @@
 // mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars see them.
+import type { Command } from '@commander-js/extra-typings';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/sidecar-view.ts';
+import { type Action, idArgument } from '#cli/command.ts';
+import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
-import { readAgentSettings } from './doctor/agent.ts';
+import { type AgentOptions, readAgentSettings, storeOfAgent } from './doctor/agent.ts';
 import { askSidecars } from './doctor/sidecars.ts';
-import { renderData } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 
-export interface MeshOptions {
-  /** The configuration file of this machine's agent. */
-  agentConfig?: string | undefined;
-  env: Readonly<Record<string, string | undefined>>;
+/** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
+export function addMeshCommands(program: Command, action: Action, env: Environment): void {
+  const mesh = program.command('mesh').description('show calls on this machine, as its sidecars report them');
+  const verbs = [
+    ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
+    ['policies', 'show how calls from and to a service are secured, and by which rule', meshPolicies],
+    ['connections', 'list open connections from and to a service', meshConnections],
+  ] as const;
+  for (const [name, description, show] of verbs) {
+    mesh
+      .command(name)
+      .addArgument(idArgument('service', '<service>'))
+      .description(description)
+      .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
+      .action(
+        action(
+          (context, service, { agentConfig }) => show(context, service, { agentConfig, env }),
+          (...[, { agentConfig }]) => storeOfAgent({ agentConfig, env }),
+        ),
+      );
+  }
 }
 
-export async function meshEndpoints(context: Context, service: string, options: MeshOptions): Promise<number> {
+async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<number> {
   const views = await ask<EndpointsView>(context, options, `/endpoints?service=${service}`);
   const known = views.find(({ exists }) => exists) ?? views[0];
   const ways = views.flatMap((view) => view.ways);
-  if (isData(context, { service, exists: known?.exists ?? false, endpoints: known?.endpoints ?? [], ways })) return exitCodes.done;
+  const result = { service, exists: known?.exists ?? false, endpoints: known?.endpoints ?? [], ways };
+  printResult(context, result, () => printEndpoints(context, service, result));
+  return exitCodes.done;
+}
+
+function printEndpoints(
+  context: Context,
+  service: string,
+  { exists, endpoints, ways }: Pick<EndpointsView, 'exists' | 'endpoints' | 'ways'>,
+): void {
   const rows = ways.map((way) => [
     cell(way.source),
     cell(way.endpoint),
@@ -27,55 +56,55 @@ export async function meshEndpoints(context: Context, service: string, options: 
     cell(String(way.under_way)),
     way.left_out_ms > 0 ? { text: `excluded for ${way.left_out_ms} ms`, tone: 'bad' as const } : failures(way.failures),
   ]);
-  const uncalled = (known?.endpoints ?? []).filter(({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)));
+  const uncalled = endpoints.filter(({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)));
   for (const { instance_id: id, ip, port, mesh_port: meshPort = port } of uncalled)
     rows.push([cell(''), cell(`${id}@${ip}:${meshPort}`), cell(''), cell(''), cell(''), cell('no recent calls')]);
   if (ways.length > 0)
     context.terminal.out(renderTable(['CALLER', 'ENDPOINT', 'TRANSPORT', 'LATENCY', 'ACTIVE', 'STATE'], rows, context.terminal.colour));
-  else if ((known?.endpoints.length ?? 0) > 0)
-    context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
-  else if (known?.exists === true)
-    context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
+  else if (endpoints.length > 0) context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
+  else if (exists) context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
   else context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
-  return exitCodes.done;
 }
 
-export async function meshPolicies(context: Context, service: string, options: MeshOptions): Promise<number> {
+async function meshPolicies(context: Context, service: string, options: AgentOptions): Promise<number> {
   const { pairs, policies, staleMs } = await policiesOf(context, options, service);
-  if (isData(context, { service, pairs, policies, stale_ms: staleMs })) return exitCodes.done;
-  context.terminal.out(pairsTable(pairs, context));
-  warnStale(context, staleMs);
+  printResult(context, { service, pairs, policies, stale_ms: staleMs }, () => {
+    context.terminal.out(pairsTable(pairs, context));
+    warnStale(context, staleMs);
+  });
   return exitCodes.done;
 }
 
-export async function meshConnections(context: Context, service: string, options: MeshOptions): Promise<number> {
+async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<number> {
   const live = (await ask<ConnectionView[]>(context, options, `/live?service=${service}`)).flat();
-  if (isData(context, live)) return exitCodes.done;
-  const now = context.clock.now();
-  const rows = live.map((one) => [
-    cell(one.side),
-    cell(one.source),
-    cell(one.target),
-    cell(one.transport),
-    cell(one.remote),
-    cell(`${Math.round((now - one.since) / 1000)} s`),
-  ]);
-  context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
+  printResult(context, live, () => {
+    const now = context.clock.now();
+    const rows = live.map((one) => [
+      cell(one.side),
+      cell(one.source),
+      cell(one.target),
+      cell(one.transport),
+      cell(one.remote),
+      cell(`${Math.round((now - one.since) / 1000)} s`),
+    ]);
+    context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
+  });
   return exitCodes.done;
 }
 
 /** Prints how the sidecars of this machine secure calls from `source` to `target`. */
-export async function explainLive(context: Context, source: string, target: string, options: MeshOptions): Promise<number> {
+export async function explainLive(context: Context, source: string, target: string, options: AgentOptions): Promise<number> {
   const { pairs, staleMs } = await policiesOf(context, options, target);
   const found = pairs.filter((one) => one.target === target && (one.source === source || one.source === '*'));
-  if (isData(context, { source, target, pairs: found, stale_ms: staleMs })) return exitCodes.done;
-  if (found.length > 0) context.terminal.out(pairsTable(found, context));
-  else context.terminal.out(`no sidecar on this machine serves ${target}, or has recently called it for ${source}\n`);
-  warnStale(context, staleMs);
+  printResult(context, { source, target, pairs: found, stale_ms: staleMs }, () => {
+    if (found.length > 0) context.terminal.out(pairsTable(found, context));
+    else context.terminal.out(`no sidecar on this machine serves ${target}, or has recently called it for ${source}\n`);
+    warnStale(context, staleMs);
+  });
   return exitCodes.done;
 }
 
-async function ask<T>({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: MeshOptions, path: string): Promise<T[]> {
+async function ask<T>({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions, path: string): Promise<T[]> {
   const { dataDir, cluster } = await readAgentSettings(agentConfig, env).catch((error: unknown) => {
     throw new PhotonError('invalid_config', `could not query the sidecars of this machine: ${asPhotonError(error).message}`, {
       where: agentConfig,
@@ -94,7 +123,7 @@ async function ask<T>({ clusterId }: Context, { agentConfig = defaultConfigFile,
 
 async function policiesOf(
   context: Context,
-  options: MeshOptions,
+  options: AgentOptions,
   service: string,
 ): Promise<{ pairs: PairView[]; policies: object[]; staleMs: number }> {
   const views = await ask<PoliciesView>(context, options, `/policies?service=${service}`);
@@ -104,12 +133,6 @@ async function policiesOf(
     policies: [...policies.values()],
     staleMs: Math.max(...views.map((view) => view.stale_ms)),
   };
-}
-
-function isData({ output, terminal }: Context, data: object): boolean {
-  if (output !== 'json' && output !== 'yaml') return false;
-  terminal.out(renderData(output, data));
-  return true;
 }
 
 function pairsTable(pairs: readonly PairView[], { terminal }: Context): string {

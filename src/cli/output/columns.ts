@@ -1,5 +1,4 @@
 // Defines the table columns of each kind.
-import type { Entry } from '#model/entry.ts';
 import { calledName } from '#model/address.ts';
 import {
   appAddrOf,
@@ -18,7 +17,9 @@ import { parseTimestamp } from '#model/time.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
 import { bytesText } from '#model/bytes.ts';
 import { age } from '#model/duration.ts';
-import { type Found, idsOfFound, kindOfFound } from '#ops/records/read.ts';
+import type { Problem } from '#model/validation/problem.ts';
+import type { ListedRecord } from '#ops/records/get.ts';
+import { recordOfDocument } from '#ops/records/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';
 
 /** Data from other records that a table shows. */
@@ -36,7 +37,7 @@ interface Column<R> {
   name: string;
   /** Only with -o wide. */
   wide?: boolean;
-  cell: (record: R, view: View, ids: readonly string[], entry: Entry<R>) => string | Cell;
+  cell: (record: R, view: View, ids: readonly string[], lease: string) => string | Cell;
 }
 
 const stateTones: Record<string, Tone> = {
@@ -206,7 +207,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'AGENT_UID', cell: (r) => r.agent_uid },
     { name: 'VERSION', cell: (r) => r.version },
     { name: 'SESSION', cell: (r) => r.session },
-    { name: 'LEASE', wide: true, cell: (_r, _view, _ids, entry) => entry.lease },
+    { name: 'LEASE', wide: true, cell: (_r, _view, _ids, lease) => lease },
     { name: 'MACHINE', wide: true, cell: (r) => r.machine_id },
     { name: 'BOOT', wide: true, cell: (r) => r.boot_id },
   ],
@@ -388,24 +389,26 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
   ],
 };
 
+/** What a table needs of a record. */
+export type TableRecord = Pick<ListedRecord, 'id' | 'valid' | 'lease'> & { record: object };
+
 /** Header and rows of a table. The row of an invalid record has its ids and its first problem. */
-export function tableOf(kind: Kind, found: readonly Found[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
+export function tableOf(kind: Kind, records: readonly TableRecord[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
   const shown = (columns[kind] as Column<AnyRecord>[]).filter((column) => wide || !column.wide);
-  const rows = found.filter((one) => kindOfFound(one) === kind).map((one) => rowOf(one, shown, view));
-  return { header: shown.map(({ name }) => name), rows };
+  return { header: shown.map(({ name }) => name), rows: records.map((one) => rowOf(kind, one, shown, view)) };
 }
 
-function rowOf(found: Found, shown: readonly Column<AnyRecord>[], view: View): Cell[] {
-  const ids = idsOfFound(found);
-  if (!found.ok) {
-    const [problem] = found.invalid.problems;
+function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly Column<AnyRecord>[], view: View): Cell[] {
+  const ids = id.split('/');
+  if (!valid) {
+    const [problem] = (record as { problems: Problem[] }).problems;
     const cells = shown.map((_, at) => ({ text: ids[at] ?? '' }));
     // The last column is the widest, so it shows the problem.
     return [...cells.slice(0, -1), { text: `INVALID: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, tone: 'bad' as const }];
   }
-  const entry = found.entry as Entry<AnyRecord>;
+  const fields = recordOfDocument(kind, record);
   return shown.map((column) => {
-    const cell = column.cell(entry.record, view, ids, entry);
+    const cell = column.cell(fields, view, ids, lease);
     return typeof cell === 'string' ? { text: cell } : cell;
   });
 }

@@ -4,14 +4,15 @@ import type { Changed } from '#ops/records/change.ts';
 import type { Context, StoreContext } from '#cli/context.ts';
 import { visible } from './table.ts';
 
-/** Prints a result as JSON or YAML, or calls `print` to show it to people. */
-export function printResult<R>(
+/** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */
+export function printResult<R, P>(
   { output, terminal }: Pick<StoreContext, 'output' | 'terminal'>,
   result: R,
-  print: (result: R) => void,
-): void {
-  if (output === 'json' || output === 'yaml') terminal.out(renderData(output, result));
-  else print(result);
+  print: (result: R) => P,
+): P | undefined {
+  if (output !== 'json' && output !== 'yaml') return print(result);
+  terminal.out(renderData(output, result));
+  return undefined;
 }
 
 /** Prints one event of a stream as one line of JSON or one YAML document, or calls `print` to show it to people. */

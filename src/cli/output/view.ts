@@ -1,62 +1,60 @@
-// Reads the data that tables show from other records, and prints lists of records.
+// Prints records as tables, with the data that they show from other records.
 import { calledProtocolOf } from '#model/defaults.ts';
-import type { Node, Service, ServiceStatus } from '#model/generated.ts';
-import type { Kind } from '#model/kinds.ts';
-import { tableOf, type View } from './columns.ts';
-import type { Context } from '#cli/context.ts';
-import { entryOf, type Found, idsOfFound, kindOfFound, listKind, printable } from '#ops/records/read.ts';
-import { renderData } from './result.ts';
-import { renderTable } from './table.ts';
+import { parseKey } from '#model/keys.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { type ListedRecord, listRecords } from '#ops/records/get.ts';
+import { recordOfDocument } from '#ops/records/read.ts';
+import type { Context, Terminal } from '#cli/context.ts';
+import { type TableRecord, tableOf, type View } from './columns.ts';
+import { type Cell, renderTable } from './table.ts';
 
-/** Reads only the records that the table of this kind needs. */
-export async function viewFor(context: Context, kind: Kind): Promise<View> {
-  const list = (other: Kind): Promise<Found[]> => listKind(context, other);
-  const none: Found[] = [];
-  const [statuses, nodes, liveness, services] = await Promise.all([
-    kind === 'service' ? list('service-status') : none,
-    kind === 'instance' ? list('node') : none,
-    kind === 'node' ? list('liveness') : none,
-    kind === 'instance' ? list('service') : none,
-  ]);
-  return viewOf(context.clock.now(), statuses, nodes, liveness, services);
-}
+/** The other kinds that the table of a kind shows. */
+const shownKinds: Partial<Record<Kind, Kind[]>> = { service: ['service-status'], node: ['liveness'], instance: ['node', 'service'] };
 
-export function viewOf(
-  nowMs: number,
-  statuses: readonly Found[],
-  nodes: readonly Found[],
-  liveness: readonly Found[],
-  services: readonly Found[] = [],
-): View {
-  const table = <R>(found: readonly Found[]): Map<string, R> =>
-    new Map(found.flatMap((one) => (one.ok ? [[idsOfFound(one)[0] ?? '', entryOf(one)?.record as R]] : [])));
+/** The view that these records give; those of other kinds are ignored. */
+export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
+  const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
+    new Map(records.flatMap((one) => (one.kind === kind && one.valid ? [[one.id, recordOfDocument(kind, one.record)]] : [])));
   return {
     nowMs,
-    statuses: table<ServiceStatus>(statuses),
-    nodes: table<Node>(nodes),
+    statuses: byId('service-status'),
+    nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
-    alive: new Set(liveness.map((one) => idsOfFound(one)[0] ?? '')),
-    portless: new Set([...table<Service>(services)].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : []))),
+    alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),
+    portless: new Set([...byId('service')].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : []))),
   };
 }
 
-/** Prints records as a table or as documents. `single`: prints one document instead of a list. */
-export async function printRecords(context: Context, kind: Kind, found: readonly Found[], options: { single: boolean }): Promise<void> {
-  const { output, terminal } = context;
-  if (output === 'json' || output === 'yaml') {
-    const documents = found.map(printable);
-    terminal.out(renderData(output, options.single ? documents[0] : documents));
-    return;
-  }
-  if (found.length === 0) {
-    terminal.err(`there is no ${kind} in cluster ${context.clusterId}\n`);
-    return;
-  }
-  const { header, rows } = tableOf(kind, found, await viewFor(context, kind), output === 'wide');
-  terminal.out(renderTable(header, rows, terminal.colour));
+/** Renders records as a table; lists the other kinds that it shows. */
+export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean): Promise<string> {
+  const others = await Promise.all((shownKinds[kind] ?? []).map((other) => listRecords(context, { kind: other })));
+  const { header, rows } = tableOf(kind, records, viewOf(context.clock.now(), others.flat()), wide);
+  return renderTable(header, rows, context.terminal.colour);
 }
 
-/** Records of a kind, valid or not. */
-export function ofKind(found: readonly Found[], kind: Kind): Found[] {
-  return found.filter((one) => kindOfFound(one) === kind);
+/** Prints records as a table, or that there are none. */
+export async function printRecords(context: Context, kind: Kind, records: readonly TableRecord[]): Promise<void> {
+  const { clusterId, output, terminal } = context;
+  if (records.length === 0) terminal.err(`there is no ${kind} in cluster ${clusterId}\n`);
+  else terminal.out(await renderRecords(context, kind, records, output === 'wide'));
+}
+
+/** As `printRecords`, for kinds whose documents have all that their table shows. */
+export function printDocuments(context: Context, kind: Kind, documents: readonly object[]): Promise<void> {
+  const records = documents.map((record) => {
+    const key = 'invalid' in record && 'problems' in record && 'key' in record ? String(record.key) : undefined;
+    return { id: Object.values(parseKey(context.clusterId, key ?? '')?.ids ?? {}).join('/'), valid: key === undefined, record };
+  });
+  return printRecords(context, kind, records);
+}
+
+/** Returns a function that prints more rows of one table: the header comes once, and columns only grow. */
+export function growingTable({ out, colour }: Terminal): (header: string[], rows: Cell[][]) => void {
+  const widths: number[] = [];
+  let hasHeader = false;
+  return (header, rows) => {
+    const lines = renderTable(header, rows, colour, widths);
+    out(hasHeader ? lines.slice(lines.indexOf('\n') + 1) : lines);
+    hasHeader = true;
+  };
 }

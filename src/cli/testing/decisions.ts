@@ -9,15 +9,13 @@ import { memoryOfRecords } from '#plan/why/why.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
 import { exitCodeOfRun, runProgress } from '#cli/commands/job/progress.ts';
-import { status } from '#cli/commands/status.ts';
-import { why } from '#cli/commands/why.ts';
-import { testContext } from './context.ts';
+import { ctl, testContext } from './context.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 const printed: unknown[] = [];
 
 /** Fields with sentences. `reason` is a sentence only next to a `reason_code`, and in an action. */
-const sentences: ReadonlySet<string> = new Set(['message', 'cause', 'problem', 'problems', 'lacks', 'why', 'what', 'history', 'actual']);
+const sentences: ReadonlySet<string> = new Set(['message', 'cause', 'problem', 'problems', 'lacks', 'action', 'history', 'actual']);
 
 function withoutSentences(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutSentences);
@@ -48,21 +46,21 @@ async function ask(cluster: ModelCluster): Promise<void> {
     tell(name, [code, JSON.parse(context.printed.out)]);
     context.printed.out = '';
   };
-  await run('status', status(context));
+  await run('status', ctl(context, 'status'));
   const { tables } = cluster;
   const { avoidedPorts } = memoryOfRecords(tables, [], 0, cluster);
   tell(
     'ports in use by others',
     [...avoidedPorts].map(([machine, ports]) => [machine, [...ports.keys()]]),
   );
-  for (const name of tables.services.keys()) await run(`why ${name}`, why(context, ['service', name]));
+  for (const name of tables.services.keys()) await run(`why ${name}`, ctl(context, 'why', 'service', name));
   for (const name of tables.nodes.keys()) {
-    await run(`why ${name}`, why(context, ['node', name]));
+    await run(`why ${name}`, ctl(context, 'why', 'node', name));
     tell(`drain ${name}`, drainProgress(tables, name, cluster.key('node', name)).state);
   }
   for (const [service, row] of tables.jobRuns)
     for (const [id, { record }] of row) {
-      await run(`why ${service}/${id}`, why(context, ['job-run', service, id]));
+      await run(`why ${service}/${id}`, ctl(context, 'why', 'job-run', service, id));
       tell(`run ${id}`, [runProgress(record).state, exitCodeOfRun(record)]);
     }
   for (const [name, { modRevision }] of tables.services) {

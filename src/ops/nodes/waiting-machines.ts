@@ -11,19 +11,23 @@ import { commitAudited, retryOnConflict } from '#ops/audit/commit.ts';
 import { type Changed, readValid, validated } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
 import { grantFields, type NewNodeOptions, readClaimedNode } from './join-target.ts';
-import { entryOf, type Found, listKind } from '#ops/records/read.ts';
+import { entryOf, listKind, printable } from '#ops/records/read.ts';
 import { idOf } from '#ops/records/kinds.ts';
 
 /**
  * The machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
  * whose id, host name, address or key begins with it.
  */
-export async function listPendingMachines(context: OpContext, { match }: { match?: string | undefined }): Promise<Found[]> {
-  return (await listKind(context, 'waiting-machine')).filter((found) => {
+export async function listPendingMachines(
+  context: OpContext,
+  { match }: { match?: string | undefined },
+): Promise<Record<string, unknown>[]> {
+  const pending = (await listKind(context, 'waiting-machine')).filter((found) => {
     const machine = entryOf(found)?.record as WaitingMachine | undefined;
     const canJoin = machine?.decision !== 'rejected' && (machine?.used ?? []).length === 0;
     return canJoin && (match === undefined || (machine !== undefined && isMachine(machine, match)));
   });
+  return pending.map(printable);
 }
 
 /**

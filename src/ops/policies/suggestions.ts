@@ -5,6 +5,31 @@ import { meshModeOf } from '#model/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/security/suggested-policies.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import { documentKind } from '#ops/records/kinds.ts';
+import { readMeta } from './meta.ts';
+
+/** The result of `suggestMissingPolicies`. */
+export interface SuggestedPolicies {
+  /** Each document for `apply`, with the nodes that reported its calls: a node could report calls that never happened. */
+  policies: { record: MTLSPolicy & { kind: string }; nodes: string[] }[];
+  /** The existing policies allow all reported calls. */
+  all_allowed: boolean;
+  /** Callers that no policy can allow, or that may be missing. */
+  warnings: string[];
+}
+
+/** The policies that would allow the calls of the last day. Throws `not_found` without a valid meta record. */
+export async function suggestMissingPolicies(context: OpContext): Promise<SuggestedPolicies> {
+  const found = await readSuggestions(context, await readMeta(context));
+  const policies = found.policies.map(({ policy, nodes }) => ({ record: { kind: documentKind('policy'), ...policy }, nodes: [...nodes] }));
+  const anonymous = found.anonymous.map(
+    ({ target, nodes }) =>
+      `${target} has callers without an identity on ${nodes.join(', ')}, which no policy can name: require mTLS for ${target}, and repeat the command a day later`,
+  );
+  const incomplete = describeIncomplete(found);
+  const warnings = incomplete === undefined ? anonymous : [...anonymous, incomplete];
+  return { policies, all_allowed: policies.length + anonymous.length === 0, warnings };
+}
 
 /** Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the store. */
 export async function readSuggestions(

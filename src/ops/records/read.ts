@@ -2,7 +2,7 @@
 import { type Entry, type InvalidRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/keys.ts';
-import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -106,6 +106,13 @@ export function documentOf(kind: Kind, entry: Pick<Entry<AnyRecord>, 'record' | 
   for (const name of names) if (kind !== 'service' || name !== 'kind') document[name] = fields[name];
   document['mod_revision'] = entry.modRevision;
   return document;
+}
+
+/** The inverse of `documentOf`, for reading fields: the result keeps `mod_revision`, and the `kind` of other documents. */
+export function recordOfDocument<K extends Kind>(kind: K, document: object): RecordByKind[K] {
+  if (kind !== 'service') return document as RecordByKind[K];
+  const { kind: title, ...fields } = document as Record<string, unknown>;
+  return (title === 'Job' ? { ...fields, kind: 'job' } : fields) as unknown as RecordByKind[K];
 }
 
 /** The document that is printed for an invalid record. */

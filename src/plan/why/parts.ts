@@ -23,24 +23,27 @@ export interface WhySubject {
   ids: readonly string[];
 }
 
+/** Something that keeps the actual state from becoming the desired one. */
 export interface Obstacle {
   /** The record or slot that waits. */
-  what: string;
+  subject: string;
   /** Code in snake_case. */
   reason: string;
-  why: string;
+  message: string;
   since?: string;
   retry_at?: string;
   /** What the operator can do. */
   advice: string;
 }
 
+/** Something that the cluster will do by itself. */
 export interface Step {
-  what: string;
+  action: string;
   /** A timestamp, `now`, or a condition. */
   when: string;
 }
 
+/** The answer of `why`. `desired` and `actual` are sentences. */
 export interface Explanation {
   kind: WhySubject['kind'];
   id: string;
@@ -75,9 +78,9 @@ export interface Why extends WhyInput {
   context: PlanContext;
   tables: ClusterTables;
   answer: Omit<Explanation, 'kind' | 'id'>;
-  /** Adds an obstacle. Its advice comes from the catalogue unless `do` is given, and names the subjects in `about`. */
-  block(what: string, reason: ExplainedReason, more?: ObstacleMore): void;
-  follow(what: string, when: string): void;
+  /** Adds an obstacle. Its advice comes from the catalogue unless `advice` is given, and names the subjects in `about`. */
+  block(subject: string, reason: ExplainedReason, more?: ObstacleMore): void;
+  follow(action: string, when: string): void;
   /** The plan after this time, if nothing happens until then. */
   planIn(ms: number): ClusterPlan;
   /** When the actions of the plan are done. */

@@ -88,7 +88,7 @@ function serving(replicas = 2, more: Parameters<typeof serviceOf>[1] = {}): Mode
 test('a service in its desired state: nothing blocks it, nothing follows', () => {
   const answer = ask(serving(), 'service', ['web']);
   assert.deepEqual(answer.blocked, []);
-  assert.deepEqual(answer.next, [{ what: 'nothing to do, as it matches the desired state', when: 'now' }]);
+  assert.deepEqual(answer.next, [{ action: 'nothing to do, as it matches the desired state', when: 'now' }]);
   assert.match(answer.desired.join(), /2 instances of app:1, driver docker/);
   assert.match(answer.actual.join(), /2 of 2 ready/);
 });
@@ -111,9 +111,9 @@ test('if no node fits, the answer counts what nodes lack and names each node', (
   cluster.put('service', serviceOf('web', { resources: { cpu_millicores: 5000 }, placement: { constraints: ['zone!=x'] } }));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
-  assert.match(found.why, /none of 3 nodes fits: 1 does not take new instances, 2 do not have enough free CPU or memory/);
-  assert.match(found.why, /node-1 is cordoned/);
-  assert.match(found.why, /node-2 has too little room: 4000 of 4000 millicores free, 5000 desired/);
+  assert.match(found.message, /none of 3 nodes fits: 1 does not take new instances, 2 do not have enough free CPU or memory/);
+  assert.match(found.message, /node-1 is cordoned/);
+  assert.match(found.message, /node-2 has too little room: 4000 of 4000 millicores free, 5000 desired/);
   assert.ok(found.since);
   assert.match(found.advice, /^add a larger node/);
 });
@@ -124,7 +124,7 @@ test('a node that does not fit is explained by its role, labels, driver, ports o
     cluster.addNode('node-1', node);
     cluster.put('service', serviceOf('web', more));
     cluster.settle();
-    return obstacle(ask(cluster, 'service', ['web']), 'no_node').why;
+    return obstacle(ask(cluster, 'service', ['web']), 'no_node').message;
   };
   assert.match(asked({ placement: { roles: ['gpu'] } }), /node-1 lacks the role gpu/);
   assert.match(
@@ -150,7 +150,7 @@ test('a service that waits for the node with its data names the node and how to 
   cluster.put('service', serviceOf('web', data));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['web']), 'no_node');
-  assert.equal(found.why, `it waits for node ${home}, which has its data: ${home} is cordoned`);
+  assert.equal(found.message, `it waits for node ${home}, which has its data: ${home} is cordoned`);
   assert.equal(
     found.advice,
     `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data: photoncloud-ctl delete volume web/0`,
@@ -167,7 +167,7 @@ test('no node fits because a local port is in use: what uses it, and what to do'
   cluster.put('service', caller('worker'));
   cluster.settle();
   const found = obstacle(ask(cluster, 'service', ['worker']), 'no_node');
-  assert.match(found.why, /\(port 6379 on m2 is used by an upstream of web\)$/);
+  assert.match(found.message, /\(port 6379 on m2 is used by an upstream of web\)$/);
   assert.match(found.advice, /^move service web off m2, where an upstream of web uses port 6379; add a node, or change the bind of/);
 });
 
@@ -182,9 +182,9 @@ test('ports that foreign processes use block placement until a given time', () =
   const untilMs = cluster.nowMs + until - cluster.monotonicMs;
   assert.equal(Math.abs(Date.parse(blocked?.retry_at ?? '') - untilMs) < 2000, true, JSON.stringify(blocked));
   const answer = ask(cluster, 'service', ['web']);
-  assert.match(obstacle(answer, 'no_node').why, /1 does not have a port free/);
+  assert.match(obstacle(answer, 'no_node').message, /1 does not have a port free/);
   assert.deepEqual(
-    answer.next.map(({ what, when }) => [what.split(':')[0], when]),
+    answer.next.map(({ action, when }) => [action.split(':')[0], when]),
     [
       ['the controller retries slot 0', blocked?.retry_at],
       [`the rollout fails unless revision ${cluster.status('web')?.revision} is ready by then`, cluster.status('web')?.rollout?.deadline],
@@ -221,8 +221,8 @@ test('a missing image is named, with its time and advice', () => {
     ask(cluster, 'instance', ['web', instance.instance_id], { events: [missing] }),
   ]) {
     const found = obstacle(answer, 'image_missing');
-    assert.equal(found.what, instance.instance_id);
-    assert.match(found.why, /app:1: manifest unknown/);
+    assert.equal(found.subject, instance.instance_id);
+    assert.match(found.message, /app:1: manifest unknown/);
     assert.equal(found.since, missing.first_at);
     assert.match(found.advice, /run\.image/);
     assert.deepEqual(answer.history, [missing]);
@@ -240,7 +240,7 @@ test('a port in use blocks a fixed host_port; other instances are replaced', () 
     cluster.put('instance', { ...instance, ...because('port_taken', `port ${instance.port} is in use`, { port: instance.port }) });
     const answer = ask(cluster, 'service', ['web']);
     assert.match(obstacle(answer, 'port_taken').advice, /free the port/);
-    const replaced = answer.next.some(({ what, when }) => when === 'now' && /another process uses its port/.test(what));
+    const replaced = answer.next.some(({ action, when }) => when === 'now' && /another process uses its port/.test(action));
     assert.equal(replaced, !fixed, JSON.stringify(answer.next));
   }
 });
@@ -315,10 +315,10 @@ test('a service that waits for a dependency names it and starts after it', () =>
   cluster.settle();
   const answer = ask(cluster, 'service', ['web']);
   assert.ok(
-    answer.next.some(({ what, when }) => when === 'when db is ready' && /waiting instances start/.test(what)),
+    answer.next.some(({ action, when }) => when === 'when db is ready' && /waiting instances start/.test(action)),
     JSON.stringify(answer.next),
   );
-  assert.match(obstacle(answer, 'waiting_for_dependency').why, /db/);
+  assert.match(obstacle(answer, 'waiting_for_dependency').message, /db/);
   assert.match(answer.desired.join(), /starts after db/);
 });
 
@@ -342,11 +342,11 @@ test('a running rollout shows its deadline, a failed one the next step', () => {
   const under = ask(cluster, 'service', ['web']);
   const deadline = cluster.status('web')?.rollout?.deadline;
   assert.ok(
-    under.next.some(({ what, when }) => when === deadline && /the rollout fails unless/.test(what)),
+    under.next.some(({ action, when }) => when === deadline && /the rollout fails unless/.test(action)),
     JSON.stringify(under.next),
   );
   assert.match(obstacle(under, 'starting').advice, /the log of the agent/);
-  assert.ok(under.next.some(({ what }) => /continues with the next instance/.test(what)));
+  assert.ok(under.next.some(({ action }) => /continues with the next instance/.test(action)));
   cluster.pass(61);
   cluster.settle();
   const failed = ask(cluster, 'service', ['web']);
@@ -359,7 +359,7 @@ test('a running rollout shows its deadline, a failed one the next step', () => {
   const reported = ask(cluster, 'service', ['web'], {
     events: [placed, crashed, { ...crashed, id: 'web-0-other', message: 'with code 9' }],
   });
-  assert.match(obstacle(reported, 'rollout_failed').why, /web-0-gone: exited with code 2; last output: no such table$/);
+  assert.match(obstacle(reported, 'rollout_failed').message, /web-0-gone: exited with code 2; last output: no such table$/);
 });
 
 test('a rollout that could not start anything shows the obstacle first', () => {
@@ -381,7 +381,7 @@ test('a rollout that could not start anything shows the obstacle first', () => {
     const [first, second] = ask(cluster, 'service', ['web']).blocked;
     assert.deepEqual([first?.reason, second?.reason], [reason, 'rollout_failed']);
     assert.match(first?.advice ?? '', advice);
-    assert.match(second?.why ?? '', /none of its instances could start/);
+    assert.match(second?.message ?? '', /none of its instances could start/);
     assert.match(second?.advice ?? '', /^fix that: the controller then starts the missing instances$/);
     assert.equal(second?.since, cluster.status('web')?.rollout?.deadline, 'since it failed, not since it began');
     const later = serving(1, { update });
@@ -400,7 +400,7 @@ test('a rollout of one replica has no next instance', () => {
   cluster.becomesReady = () => false;
   cluster.put('service', serviceOf('web'));
   cluster.settle();
-  assert.ok(!ask(cluster, 'service', ['web']).next.some(({ what }) => /next instance/.test(what)));
+  assert.ok(!ask(cluster, 'service', ['web']).next.some(({ action }) => /next instance/.test(action)));
 });
 
 test('min_ready shows when a ready instance counts', () => {
@@ -435,12 +435,12 @@ test('a lost node shows when it counts as failed, and what follows', () => {
   ]) {
     const found = obstacle(answer, 'node_lost');
     assert.equal(found.since, since);
-    const steps = answer.next.filter(({ what }) => /counts as failed unless its agent returns/.test(what));
+    const steps = answer.next.filter(({ action }) => /counts as failed unless its agent returns/.test(action));
     assert.deepEqual(
       steps.map(({ when }) => when),
       [failsAt],
     );
-    assert.match(steps[0]?.what ?? '', new RegExp(`${lost.instance_id} is replaced on another node`));
+    assert.match(steps[0]?.action ?? '', new RegExp(`${lost.instance_id} is replaced on another node`));
   }
   assert.equal(cluster.status('web')?.blocked.find(({ reason }) => reason === 'node_lost')?.retry_at !== undefined, true);
 });
@@ -466,7 +466,7 @@ test('an instance on a lost node has one forecast, that of the planner', () => {
     cluster.put('service-status', { ...status, blocked }, 'web');
     const { next } = ask(cluster, 'service', ['web']);
     assert.equal(next.length, 1, JSON.stringify(next));
-    assert.match(next[0]?.what ?? '', fate);
+    assert.match(next[0]?.action ?? '', fate);
   }
 });
 
@@ -482,7 +482,10 @@ test('under a new leader a missing node has no deadline until it counts as lost'
     for (const kind of ['node', 'service'] as const) {
       const answer = ask(cluster, kind, [kind === 'node' ? 'node-2' : 'web'], { term });
       obstacle(answer, 'node_doubt');
-      assert.match(answer.next.find(({ what }) => /counts as failed/.test(what))?.when ?? '', /^30 s after the leader counts it as lost/);
+      assert.match(
+        answer.next.find(({ action }) => /counts as failed/.test(action))?.when ?? '',
+        /^30 s after the leader counts it as lost/,
+      );
     }
     cluster.pass(11);
     cluster.settle();
@@ -490,7 +493,7 @@ test('under a new leader a missing node has no deadline until it counts as lost'
     const lost = event(cluster, { kind: 'node', id: 'node-2', reason: 'lost', by: 'controller/b' });
     cluster.pass(5);
     const steps = ask(cluster, 'node', ['node-2'], { term, events: noted ? [] : [lost] }).next;
-    const failsMs = Date.parse(steps.find(({ what }) => /counts as failed/.test(what))?.when ?? '');
+    const failsMs = Date.parse(steps.find(({ action }) => /counts as failed/.test(action))?.when ?? '');
     assert.ok(Math.abs(failsMs - lostAt - 30_000) < 3000, JSON.stringify(steps));
   }
 });
@@ -505,7 +508,7 @@ test('a failed node and the instances bound to it are explained', () => {
   assert.match(obstacle(failed, 'node_failed').advice, /photoncloud-ctl node delete node-2/);
   assert.deepEqual(failed.actual, ['failed; its agent is missing; 1 instance on it']);
   const answer = ask(cluster, 'service', ['web']);
-  assert.match(obstacle(answer, 'local_volume').why, /stays with node node-2/);
+  assert.match(obstacle(answer, 'local_volume').message, /stays with node node-2/);
 });
 
 test('a service that waits for a failed node shows until when', () => {
@@ -520,7 +523,9 @@ test('a service that waits for a failed node shows until when', () => {
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'instance', ['web', lost?.instance_id ?? ''])]) {
     assert.equal(obstacle(answer, 'node_failed').retry_at, until);
     assert.equal(answer.blocked.length, 1, JSON.stringify(answer.blocked));
-    assert.deepEqual(answer.next, [{ what: `${lost?.instance_id} is replaced on another node, unless node node-2 returns`, when: until }]);
+    assert.deepEqual(answer.next, [
+      { action: `${lost?.instance_id} is replaced on another node, unless node node-2 returns`, when: until },
+    ]);
   }
 });
 
@@ -540,10 +545,10 @@ test('cordoned, draining and drained nodes are explained', () => {
   const left = cluster.instances('web').find(({ node_id }) => node_id === 'node-2');
   const answer = ask(cluster, 'node', ['node-2']);
   assert.ok(
-    answer.blocked.some(({ what, why }) => what === left?.instance_id && /still on the node/.test(why)),
+    answer.blocked.some(({ subject, message }) => subject === left?.instance_id && /still on the node/.test(message)),
     JSON.stringify(answer.blocked),
   );
-  assert.ok(answer.next.some(({ what }) => /drain is done/.test(what)));
+  assert.ok(answer.next.some(({ action }) => /drain is done/.test(action)));
   cluster.asleep.clear();
   cluster.settle();
   const done = ask(cluster, 'node', ['node-2']);
@@ -557,7 +562,7 @@ test('an invalid record shows the faulty field and changes nothing', () => {
   cluster.settle();
   const service = ask(cluster, 'service', ['web']);
   assert.match(obstacle(service, 'invalid_record').advice, /photoncloud-ctl edit service web/);
-  assert.match(obstacle(service, 'invalid_record').why, /\$\..*its instances do not change/);
+  assert.match(obstacle(service, 'invalid_record').message, /\$\..*its instances do not change/);
   assert.ok(obstacle(service, 'invalid_record').since);
   assert.equal(service.blocked.filter(({ reason }) => reason === 'invalid_record').length, 1, 'said once');
   const [instance] = cluster.instances('web');
@@ -570,7 +575,7 @@ test('an invalid record shows the faulty field and changes nothing', () => {
   assert.match(node.advice, /photoncloud-ctl edit node/);
   assert.equal(node.since, broken.last_at);
   cluster.putText(cluster.key('instance', 'web', instance.instance_id), '{');
-  assert.match(obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record').why, /does not change/);
+  assert.match(obstacle(ask(cluster, 'instance', ['web', instance.instance_id]), 'invalid_record').message, /does not change/);
 });
 
 test('mass loss is reported for nodes, services and instances', () => {
@@ -622,10 +627,10 @@ test('a crash loop shows its count, start and next restart', () => {
   });
   const answer = ask(cluster, 'service', ['web'], { events: [crashed] });
   const found = obstacle(answer, 'exited');
-  assert.match(found.why, /it ended 5 times/);
+  assert.match(found.message, /it ended 5 times/);
   assert.equal(found.retry_at, again);
   assert.deepEqual(
-    answer.next.filter(({ what }) => /the agent restarts/.test(what)).map(({ when }) => when),
+    answer.next.filter(({ action }) => /the agent restarts/.test(action)).map(({ when }) => when),
     [again],
   );
 });
@@ -651,7 +656,7 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
         answer.blocked.map((one) => one.reason),
         ['out_of_memory'],
       );
-      assert.match(answer.blocked[0]?.why ?? '', /it ended 3 times, last 8 s ago, and is/);
+      assert.match(answer.blocked[0]?.message ?? '', /it ended 3 times, last 8 s ago, and is/);
       assert.match(answer.blocked[0]?.advice ?? '', /memory_bytes/);
     }
     cluster.pass(600);
@@ -755,7 +760,7 @@ test('a draining instance shows the deadline of its connections', () => {
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'instance', ['web', instance.instance_id])]) {
     const [step, ...more] = answer.next;
     assert.deepEqual([step?.when, more], [deadline, []]);
-    assert.match(step?.what ?? '', /connections of web-\S+ have ended.*POST \/bye.*stops it within 7 s and removes it/);
+    assert.match(step?.action ?? '', /connections of web-\S+ have ended.*POST \/bye.*stops it within 7 s and removes it/);
   }
 });
 
@@ -773,7 +778,7 @@ test('a missing certificate shows why controllers refuse it', () => {
     message: 'https://c:8443 does not answer',
   });
   const found = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
-  assert.match(found.why, /has no certificate for web yet: https:\/\/c:8443 does not answer/);
+  assert.match(found.message, /has no certificate for web yet: https:\/\/c:8443 does not answer/);
   assert.match(found.advice, /^start a controller with the CA directory/);
   cluster.put('controller', { controller_id: 'c-1', api: ['https://d:8443'], ca_ids: ['0123'], version: '1' }, 'c-1');
   const known = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
@@ -785,8 +790,8 @@ test('without a leader the forecast waits for one', () => {
   cluster.put('service', serviceOf('web'));
   const last = event(cluster, { kind: 'node', id: 'node-1', by: 'controller/a' });
   const answer = ask(cluster, 'service', ['web'], { noLeader: true, events: [last] });
-  assert.match(obstacle(answer, 'no_leader').why, new RegExp(`the last event of a controller was at ${last.last_at}`));
-  assert.deepEqual(answer.next, [{ what: 'its pending changes begin', when: 'when a controller leads' }]);
+  assert.match(obstacle(answer, 'no_leader').message, new RegExp(`the last event of a controller was at ${last.last_at}`));
+  assert.deepEqual(answer.next, [{ action: 'its pending changes begin', when: 'when a controller leads' }]);
   assert.deepEqual(answer.actual, ['waiting for a controller'], 'no rollout is invented');
   assert.ok(!answer.blocked.some(({ reason }) => reason === 'not_seen'), 'that follows from it');
   obstacle(ask(cluster, 'node', ['node-1'], { noLeader: true }), 'no_leader');
@@ -796,9 +801,9 @@ test('a change that the controller has not seen is reported', () => {
   const cluster = serving();
   cluster.put('service', serviceOf('web', { replicas: 3 }));
   const answer = ask(cluster, 'service', ['web']);
-  assert.match(obstacle(answer, 'not_seen').why, /mod_revision/);
+  assert.match(obstacle(answer, 'not_seen').message, /mod_revision/);
   assert.ok(
-    answer.next.some(({ what, when }) => when === 'now' && /start an instance/.test(what)),
+    answer.next.some(({ action, when }) => when === 'now' && /start an instance/.test(action)),
     JSON.stringify(answer.next),
   );
 });
@@ -836,7 +841,7 @@ test('a run of a job shows its tasks, obstacles and deadline', () => {
   const waiting = job({ after: ['db'] });
   waiting.settle();
   const answer = ask(waiting, 'job-run', ['backup', 'r1']);
-  assert.match(obstacle(answer, 'waiting_for_dependency').why, /db: there is no such service/);
+  assert.match(obstacle(answer, 'waiting_for_dependency').message, /db: there is no such service/);
   const cluster = job({ job: { deadline_s: 60 } });
   cluster.asleep.add('node-1').add('node-2').add('node-3');
   cluster.settle();
@@ -844,14 +849,14 @@ test('a run of a job shows its tasks, obstacles and deadline', () => {
   assert.match(running.actual.join(), /run r1: running/);
   assert.match(running.actual.join(), /task 0: running on node-\d, attempt 1/);
   const deadline = cluster.tables.jobRuns.get('backup')?.get('r1')?.record.deadline;
-  assert.deepEqual(running.next, [{ what: 'run r1 fails unless it has ended by then', when: deadline }]);
+  assert.deepEqual(running.next, [{ action: 'run r1 fails unless it has ended by then', when: deadline }]);
   assert.match(ask(cluster, 'service', ['backup']).actual.join(), /run r1: running/);
 });
 
 test('a run without a node and a failed run are explained', () => {
   const cluster = job({ placement: { roles: ['gpu'] } });
   cluster.settle();
-  assert.match(obstacle(ask(cluster, 'service', ['backup']), 'no_node').why, /3 do not have the role gpu.*node-1 lacks the role gpu/);
+  assert.match(obstacle(ask(cluster, 'service', ['backup']), 'no_node').message, /3 do not have the role gpu.*node-1 lacks the role gpu/);
   obstacle(ask(cluster, 'job-run', ['backup', 'r1']), 'no_node');
   const failed = job(
     {},
@@ -896,14 +901,14 @@ test('a deleted node shows what becomes of its instances', () => {
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'instance', ['web', id])]) {
     assert.ok(answer.actual.some((line) => line.startsWith(`${id} on ${node}, which is deleted:`)));
     obstacle(answer, 'node_deleted');
-    assert.deepEqual(answer.next, [{ what: `${id} is replaced on another node`, when: 'now' }]);
+    assert.deepEqual(answer.next, [{ action: `${id} is replaced on another node`, when: 'now' }]);
   }
 });
 
 test('a node shows the instances that cannot start on it', () => {
   const { cluster, id } = ailing('image_missing');
   const answer = ask(cluster, 'node', [cluster.instances('web')[0]?.node_id ?? '']);
-  assert.equal(obstacle(answer, 'image_missing').what, id);
+  assert.equal(obstacle(answer, 'image_missing').subject, id);
 });
 
 test('a job shows its failed run, its running run and the next one', () => {
@@ -914,7 +919,7 @@ test('a job shows its failed run, its running run and the next one', () => {
   const next = (): string[] => ask(cluster, 'service', ['backup']).next.map(({ when }) => when);
   const due = cluster.status('backup')?.next_run_at;
   assert.deepEqual(next(), [deadline, due]);
-  assert.match(ask(cluster, 'service', ['backup']).next[1]?.what ?? '', /starts when r1 ends; it is missed if that takes 60 s longer/);
+  assert.match(ask(cluster, 'service', ['backup']).next[1]?.action ?? '', /starts when r1 ends; it is missed if that takes 60 s longer/);
   cluster.pass((Date.parse(due ?? '') - cluster.nowMs) / 1000 + 5);
   cluster.settle();
   assert.match(obstacle(ask(cluster, 'service', ['backup']), 'run_under_way').advice, /job stop backup\/r1$/);
@@ -926,8 +931,8 @@ test('a job shows its failed run, its running run and the next one', () => {
 
 test('a reason of a newer program keeps its code and text, and has general advice', () => {
   const { cluster } = ailing('invented_later');
-  const { why, advice } = obstacle(ask(cluster, 'service', ['web']), 'invented_later');
-  assert.equal(why, 'odd');
+  const { message, advice } = obstacle(ask(cluster, 'service', ['web']), 'invented_later');
+  assert.equal(message, 'odd');
   assert.match(advice, /^read the log of the program that reports it/);
 });
 
@@ -949,7 +954,7 @@ test('if a full disk prevents a certificate, the answer names the disk, not the 
   cluster.put('node', { ...node, conditions: [full] });
   const { blocked } = ask(cluster, 'service', ['web']);
   const found = blocked.find(({ reason }) => reason === 'disk_full');
-  assert.match(found?.why ?? '', /^the disk of node-\d is full: \/data\/key\.pem/);
+  assert.match(found?.message ?? '', /^the disk of node-\d is full: \/data\/key\.pem/);
   assert.match(found?.advice ?? '', /free disk space/);
   assert.doesNotMatch(JSON.stringify(blocked), /controller/);
 });
@@ -965,7 +970,7 @@ test('a service that shares a volume names the node with the data, and what rele
   cluster.put('service', sharing('cron'));
   cluster.settle();
   const waiting = obstacle(ask(cluster, 'service', ['cron']), 'no_node');
-  assert.equal(waiting.why, `it waits for node ${home}, which has its data: ${home} is cordoned`);
+  assert.equal(waiting.message, `it waits for node ${home}, which has its data: ${home} is cordoned`);
   assert.equal(
     waiting.advice,
     `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data, by another name of its volume: photoncloud-ctl edit service cron`,

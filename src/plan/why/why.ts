@@ -54,7 +54,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
   }
   if (answer.next.length === 0) {
     answer.next.push({
-      what: answer.blocked.length === 0 ? 'nothing to do, as it matches the desired state' : 'nothing happens without the operator',
+      action: answer.blocked.length === 0 ? 'nothing to do, as it matches the desired state' : 'nothing happens without the operator',
       when: 'now',
     });
   }
@@ -79,22 +79,22 @@ function begin(input: WhyInput): Why {
     answer,
     soon: input.leader === undefined ? 'when a controller leads' : 'now',
     block: (
-      what,
+      subject,
       { reason, details, message, ...reported },
       { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
     ) => {
-      if (answer.blocked.some((one) => one.what === what && one.reason === reason && one.why === message)) return;
+      if (answer.blocked.some((one) => one.subject === subject && one.reason === reason && one.message === message)) return;
       answer.blocked.push({
-        what,
+        subject,
         reason,
-        why: message,
+        message,
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
         advice: advice ?? adviceOn(reason, { signers, ...about }, details),
       });
     },
-    follow: (what, when) => {
-      if (!answer.next.some((step) => step.what === what && step.when === when)) answer.next.push({ what, when });
+    follow: (action, when) => {
+      if (!answer.next.some((step) => step.action === action && step.when === when)) answer.next.push({ action, when });
     },
   };
 }

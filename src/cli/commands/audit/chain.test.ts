@@ -10,9 +10,9 @@ import { chainWitnessedAct, writerOf } from '#plan/security/audit-chain.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import { auditKeyFile, openOperatorChain } from '#cli/audit-key.ts';
-import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { type AuditFilter, listAudit, verifyAudit } from './index.ts';
+import { type AuditFilter, listAudit } from '#ops/audit/read.ts';
 
 const none = { writes: [] };
 
@@ -35,9 +35,7 @@ async function filled(options: Parameters<typeof testContext>[0] = {}) {
 }
 
 async function listed(context: TestContext, filter: AuditFilter): Promise<string[]> {
-  context.printed.out = '';
-  assert.equal(await listAudit({ ...context, output: 'json' }, filter), 0);
-  return (JSON.parse(context.printed.out) as { action: string; subject: string }[]).map(
+  return ((await listAudit(context, filter)) as { action: string; subject: string }[]).map(
     ({ action, subject }) => `${action} ${subject.split('/').at(-1)}`,
   );
 }
@@ -53,8 +51,9 @@ test('the records of all chains are listed by time, and can be filtered', async 
   assert.deepEqual(await listed(context, { since: '2026-12-01T00:03:00Z' }), all.slice(3));
   assert.deepEqual(await listed(context, { since: '2026-12-01' }), all);
   await assert.rejects(listAudit(context, { since: 'yesterday' }), /"yesterday" is neither a time nor a duration/);
+  await assert.rejects(listAudit(context, { limit: 0 }), { code: 'invalid_argument' });
   context.printed.err = '';
-  assert.equal(await listAudit(context, { action: 'node_join' }), 0);
+  assert.equal(await ctl(context, 'audit', 'list', '--action', 'node_join'), 0);
   assert.match(context.printed.err, /^none of 5 records matches the filters\n$/);
   assert.equal((await listed(context, { action: 'chain_witnessed' })).length, 1);
   assert.deepEqual(await listed(context, { subject: 'node-1' }), [all[1]]);
@@ -65,7 +64,7 @@ test('the records of all chains are listed by time, and can be filtered', async 
 test('verify reports intact chains, or each faulty record with exit code 1', async () => {
   const { context, controller, writer } = await filled();
   const { printed, store } = context;
-  assert.equal(await verifyAudit(context), 0);
+  assert.equal(await ctl(context, 'audit', 'verify'), 0);
   assert.match(printed.out, /^4 records in 2 chains: complete and unchanged\n$/);
   const [own] = (await store.list(prefixOf('demo', 'audit-head'))).kvs.flatMap((kv) => {
     const head = JSON.parse(kv.value) as AuditHead;
@@ -76,14 +75,14 @@ test('verify reports intact chains, or each faulty record with exit code 1', asy
   const first = keyOf('demo', 'audit-record', writer, '0000000001');
   const { kv } = await store.get(first);
   await putAs(context, first, kv?.value.replace('node-1', 'node-2'));
-  assert.equal(await verifyAudit(context), 1);
+  assert.equal(await ctl(context, 'audit', 'verify'), 1);
   assert.match(printed.out, new RegExp(`\n${writer}/0000000001 +controller c +changed +the record was changed after it was written\n$`));
   // Deletes a whole chain with its head: the other chain still has a record of it.
   for (const seq of ['0000000001', '0000000002'])
     await store.transact([], [{ type: 'delete', key: keyOf('demo', 'audit-record', own.writer, seq) }]);
   await store.transact([], [{ type: 'delete', key: keyOf('demo', 'audit-head', own.writer) }]);
   printed.out = '';
-  assert.equal(await verifyAudit({ ...context, output: 'json' }), 1);
+  assert.equal(await ctl(context, 'audit', 'verify', '-o', 'json'), 1);
   const { findings } = JSON.parse(printed.out) as { findings: Record<string, unknown>[] };
   assert.deepEqual(
     findings.filter((one) => one['writer'] === own.writer).map(({ fault, first, last }) => [fault, first, last]),
@@ -113,7 +112,7 @@ test("an operator's first action creates the key; if the key can't be saved, the
     }
     assert.equal(warned.length, 1);
     assert.equal((await store.list(prefixOf('demo', 'audit-head'))).kvs.length, 2);
-    assert.equal(await verifyAudit(context), 0);
+    assert.equal(await ctl(context, 'audit', 'verify'), 0);
   } finally {
     await rm(dir, { recursive: true });
   }

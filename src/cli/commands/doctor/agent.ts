@@ -2,8 +2,9 @@
 import { readFile, stat } from 'node:fs/promises';
 import type { ClusterSection } from '#platform/config.ts';
 import { readTable } from '#platform/config.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { PhotonError } from '#model/errors.ts';
-import { pathsOf } from '#model/node-files.ts';
+import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { caIdOf } from '#pki/x509/keys.ts';
 import type { AgentFacts } from '#plan/doctor/facts.ts';
 import { isKnown } from '#plan/doctor/finding.ts';
@@ -11,7 +12,7 @@ import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { nodeHolder, rootsIn, serviceHolders } from './certificates.ts';
-import { known } from './collect.ts';
+import { known } from '#ops/doctor/known.ts';
 import { gatherMachine, type MachineSettings } from './machine.ts';
 import { secretsBelow } from './key-files.ts';
 
@@ -45,8 +46,26 @@ export async function readAgentSettings(file: string, env: Readonly<Record<strin
   return { ...settings, ...(mesh?.enabled !== false && { filter }) };
 }
 
+/** Where to find this machine's agent. */
+export interface AgentOptions {
+  /** Its configuration file, if that is not the default one. */
+  agentConfig?: string | undefined;
+  env: Readonly<Record<string, string | undefined>>;
+}
+
+/**
+ * The store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig` is not a valid
+ * configuration.
+ */
+export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<ClusterSection | undefined> {
+  if (agentConfig !== undefined) return storeOf(await readAgentSettings(agentConfig, env), systemClock.now());
+  // The default file may be missing, or this user can't read it.
+  const settings = await known(() => readAgentSettings(defaultConfigFile, env));
+  return isKnown(settings) ? storeOf(settings.value, systemClock.now()) : undefined;
+}
+
 /** The store as the agent reaches it: at its last known endpoints, with the node's own certificate if none is configured. */
-export async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: number): Promise<ClusterSection> {
+async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: number): Promise<ClusterSection> {
   const paths = pathsOf(dataDir);
   const kept = await known(async () => JSON.parse(await readFile(paths.storePlace, 'utf8')) as unknown);
   const tls = new TlsPin(dataDir, cluster.cluster_id);

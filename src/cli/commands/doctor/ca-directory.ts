@@ -5,7 +5,7 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { authorityFiles, listGenerations, loadGeneration } from '#pki/ca/authority.ts';
 import { isEncrypted } from '#pki/x509/keys.ts';
 import type { DirectoryFacts } from '#plan/doctor/facts.ts';
-import { known } from './collect.ts';
+import { known } from '#ops/doctor/known.ts';
 import { secretsBelow } from './key-files.ts';
 
 /** Throws if the directory can't be read. */

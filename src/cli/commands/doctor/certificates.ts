@@ -8,7 +8,7 @@ import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import type { HolderFacts, OwnCertificate } from '#plan/doctor/facts.ts';
-import { known } from './collect.ts';
+import { known } from '#ops/doctor/known.ts';
 
 interface Files {
   cert: string;

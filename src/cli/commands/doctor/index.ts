@@ -1,44 +1,49 @@
 // doctor: diagnoses certificates, store access and this machine, and suggests fixes.
 // Guarantees: writes nothing, neither on this machine nor in the store.
 import { existsSync } from 'node:fs';
-import type { ClusterSection } from '#platform/config.ts';
+import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import { diagnose, type Topic, topics } from '#plan/doctor/doctor.ts';
+import { type Topic, topics } from '#plan/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/doctor/facts.ts';
-import { type Finding, isKnown } from '#plan/doctor/finding.ts';
+import type { Finding } from '#plan/doctor/finding.ts';
+import type { Action } from '#cli/command.ts';
+import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
-import { gatherAgent, readAgentSettings, storeOf } from './agent.ts';
+import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from './agent.ts';
 import { gatherAuthorities } from './ca-directory.ts';
-import { known } from './collect.ts';
-import { gatherStore } from './store.ts';
-import { renderData } from '#cli/output/result.ts';
+import { known } from '#ops/doctor/known.ts';
+import { servesOneUser } from './machine.ts';
+import { diagnoseCluster } from '#ops/doctor/diagnose.ts';
+import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 
 /** The default CA directory of a controller. */
-export const usualCaDir = '/etc/photoncloud/ca';
+const usualCaDir = '/etc/photoncloud/ca';
 
-export interface DoctorOptions {
-  /** The configuration file of this machine's agent. */
-  agentConfig?: string | undefined;
+interface DoctorOptions extends AgentOptions {
   caDir?: string | undefined;
-  env: Readonly<Record<string, string | undefined>>;
 }
 
-/**
- * The store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig` is not a valid
- * configuration.
- */
-export async function storeOfAgent({ agentConfig, env }: DoctorOptions, nowMs: number): Promise<ClusterSection | undefined> {
-  if (agentConfig !== undefined) return storeOf(await readAgentSettings(agentConfig, env), nowMs);
-  // The default file may be missing, or this user can't read it.
-  const settings = await known(() => readAgentSettings(defaultConfigFile, env));
-  return isKnown(settings) ? storeOf(settings.value, nowMs) : undefined;
+/** Adds `doctor`. */
+export function addDoctorCommand(program: Command, action: Action, env: Environment): void {
+  program
+    .command('doctor')
+    .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
+    .addArgument(new Argument('[topics...]', 'topics to check; all by default').choices(topics))
+    .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
+    .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
+    .action(
+      action(
+        (context, requested, options) => doctor(context, requested, { ...options, env }),
+        (...[, options]) => storeOfAgent({ ...options, env }),
+      ),
+    );
 }
 
-export async function doctor(context: Context, asked: readonly string[], options: DoctorOptions): Promise<number> {
-  const { clock, output, terminal } = context;
+async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
+  const { endpoints, terminal } = context;
   const caDir = options.caDir ?? usualCaDir;
   const [agent, authorities] = await Promise.all([
     known(() => agentFacts(context, options)),
@@ -46,10 +51,9 @@ export async function doctor(context: Context, asked: readonly string[], options
       ? known(async () => gatherAuthorities(caDir, await readPassphrase(options.env)))
       : undefined,
   ]);
-  const store = await gatherStore(context, isKnown(agent) ? agent.value.nodeId : undefined);
-  const facts = { nowMs: clock.now(), agent, store, ...(authorities && { authorities }) };
-  const findings = diagnose(facts, asked.length === 0 ? topics : (asked as Topic[]));
-  terminal.out(output === 'json' || output === 'yaml' ? renderData(output, findings) : textOf(findings, terminal.colour));
+  const local = { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
+  const findings = await diagnoseCluster({ ...context, local }, { topics: requested });
+  printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }
 

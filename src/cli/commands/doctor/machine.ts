@@ -4,12 +4,14 @@ import { readdir, readFile, readlink, statfs } from 'node:fs/promises';
 import { get } from 'node:http';
 import { relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { isLoopback } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { migrateFile } from '#model/node-files.ts';
 import type { MachineFacts } from '#plan/doctor/facts.ts';
 import { missingLimits } from '#plan/shared/engine-limits.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
-import { known } from './collect.ts';
+import { listensAt } from '#platform/system/procfs.ts';
+import { known } from '#ops/doctor/known.ts';
 
 /** `f_type` of file systems in memory: tmpfs and ramfs. */
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
@@ -98,8 +100,19 @@ async function agentPid(configFile: string): Promise<string | undefined> {
   return undefined;
 }
 
+/** Whether the store runs on this machine with --same-user, as the store of `dev` does. With TLS the flag has no effect. */
+export async function servesOneUser(endpoints: readonly string[]): Promise<boolean> {
+  const stores = await processesGiven('--same-user');
+  return endpoints.every((endpoint) => {
+    const url = URL.parse(endpoint);
+    return (
+      url?.protocol === 'http:' && isLoopback(url.hostname) && stores.some(({ pid }) => listensAt(Number(pid), Number(url.port || 80)))
+    );
+  });
+}
+
 /** Processes with an argument that ends with `word`, and their command lines. A space follows each argument. */
-export async function processesGiven(word: string): Promise<{ pid: string; line: string }[]> {
+async function processesGiven(word: string): Promise<{ pid: string; line: string }[]> {
   const found: { pid: string; line: string }[] = [];
   for (const pid of await readdir('/proc')) {
     if (!/^\d+$/.test(pid)) continue;

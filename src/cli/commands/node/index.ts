@@ -5,14 +5,12 @@ import { exitCodes } from '#model/errors.ts';
 import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
 import { cordonNode, type DrainStarted, drainNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
 import type { Wait } from '#ops/wait/rows.ts';
-import { type Action, durationFlag, idArgument, positiveNumber, type Run, waitFlag } from '#cli/command.ts';
+import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
 import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
-import type { Command as UntypedCommand } from 'commander';
-import { listAudit, verifyAudit } from '#cli/commands/audit/index.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
 export function addNodeCommands(program: Command, action: Action, join: () => Promise<void>): void {
@@ -23,7 +21,7 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
     .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
     .action(
       action((context, { pending }) =>
-        pending === undefined ? get(context, 'node', []) : listPending(context, pending === true ? undefined : pending),
+        pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
       ),
     );
   addJoinCommands(parent, action, join);
@@ -93,21 +91,4 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
 function printDeleted(context: Context, result: NodeDeleted): void {
   printResult(context, result, ({ id, revoked }) => context.terminal.out(`node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`));
   printWarnings(context, result);
-}
-
-export function addAuditVerbs(program: UntypedCommand, run: Run): void {
-  const audit = program.command('audit').description('read and verify the audit of all changes by operators and machines');
-  audit
-    .command('list')
-    .description('list audit records, oldest first')
-    .option('--since <time>', 'only records from this time on, or of the last duration, such as 1h')
-    .option('--actor <actor>', 'only records of this actor, such as operator-anna@prod, token/ID or a node id')
-    .option('--subject <subject>', 'only records about this subject: service/web, token/ID, a node id, …')
-    .option('--action <action>', 'only this action, such as record_updated or node_joined')
-    .option('--limit <number>', 'at most this many records, the newest ones', positiveNumber)
-    .action(run((context, _args, options) => listAudit(context, options)));
-  audit
-    .command('verify')
-    .description('check that no record was removed, changed or reordered; exit code 1 if one was')
-    .action(run((context) => verifyAudit(context)));
 }

@@ -3,15 +3,15 @@ import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { age } from '#model/duration.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Labels, WaitingMachine } from '#model/generated.ts';
+import type { Labels } from '#model/generated.ts';
 import { createToken, revokeToken, type TokenOptions } from '#ops/nodes/tokens.ts';
 import { approveMachine, listPendingMachines, rejectMachine } from '#ops/nodes/waiting-machines.ts';
 import { type Action, durationFlag, positiveNumber } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
-import { printChange, printResult, printsData, printWarnings } from '#cli/output/result.ts';
-import { printRecords } from '#cli/output/view.ts';
-import { entryOf, type Found } from '#ops/records/read.ts';
+import { printChange, printResult, printWarnings } from '#cli/output/result.ts';
+import { printDocuments } from '#cli/output/view.ts';
+import { recordOfDocument } from '#ops/records/read.ts';
 import { shownMachines } from '#plan/security/waiting-machines.ts';
 
 const parseList = (text: string): string[] => text.split(',').map((part) => part.trim());
@@ -47,7 +47,7 @@ export function addJoinCommands(node: Command, action: Action, join: () => Promi
   token
     .command('list')
     .description('list the tokens, without their secrets')
-    .action(action((context) => get(context, 'join-token', [])));
+    .action(action((context) => get(context, { kind: 'join-token' })));
   token
     .command('revoke <token>')
     .description('revoke a token, so that no more machines can join with it')
@@ -97,16 +97,15 @@ async function create(context: Context, options: TokenOptions): Promise<number> 
 
 /** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
 export async function listPending(context: Context, match: string | undefined): Promise<number> {
-  const pending = await listPendingMachines(context, { match });
-  const machineOf = (found: Found): WaitingMachine | undefined => entryOf(found)?.record as WaitingMachine | undefined;
-  const machines = pending.flatMap((found) => machineOf(found) ?? []);
-  const { shown, hidden } = match !== undefined || printsData(context) ? { shown: machines, hidden: [] } : shownMachines(machines);
-  const byMachine = new Map(pending.map((found) => [machineOf(found), found]));
-  const found = [...shown.flatMap((machine) => byMachine.get(machine) ?? []), ...pending.filter((one) => !machineOf(one))];
-  await printRecords(context, 'waiting-machine', found, { single: false });
-  for (const [sender, number] of hidden)
-    context.terminal.err(
-      `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
-    );
+  await printResult(context, await listPendingMachines(context, { match }), async (documents) => {
+    const invalid = documents.filter((one) => one['invalid'] === true);
+    const machines = documents.filter((one) => !invalid.includes(one)).map((one) => recordOfDocument('waiting-machine', one));
+    const { shown, hidden } = match === undefined ? shownMachines(machines) : { shown: machines, hidden: [] };
+    await printDocuments(context, 'waiting-machine', [...shown, ...invalid]);
+    for (const [sender, number] of hidden)
+      context.terminal.err(
+        `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
+      );
+  });
   return exitCodes.done;
 }

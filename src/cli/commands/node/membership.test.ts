@@ -8,7 +8,6 @@ import type { Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { status } from '#cli/commands/status.ts';
 
 const [rootPrint, issuingPrint] = ['a'.repeat(64), 'b'.repeat(64)];
 const since = '2026-11-30T00:00:00Z';
@@ -117,7 +116,7 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
   await assert.rejects(ctl(context, 'node', 'approve', 'm2'), refused('identity_taken', /record exists already.*--node web-7\.example/));
   await ctl(context, 'node', 'approve', 'm2', '--node', 'web-8');
   await ctl(context, 'node', 'approve', 'm1');
-  await status(context);
+  await ctl(context, 'status');
   assert.match(context.printed.out, /cluster: machine_waiting: 1 machine asked to join without a token\n +do: .*node list --pending\n$/);
   await ctl(context, 'node', 'reject', 'm3');
   await ctl(context, 'node', 'list', '--pending');

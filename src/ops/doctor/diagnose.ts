@@ -1,0 +1,85 @@
+// Diagnoses certificates and the store, and suggests fixes.
+// Guarantees: writes nothing.
+import { PhotonError } from '#model/errors.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { diagnose, type Topic, topics } from '#plan/doctor/doctor.ts';
+import type { DoctorFacts, StoreFacts } from '#plan/doctor/facts.ts';
+import { type Finding, isKnown, type Known } from '#plan/doctor/finding.ts';
+import type { OpContext } from '#ops/context.ts';
+import { idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { inspectStore } from './inspect.ts';
+import { known } from './known.ts';
+
+/** What a caller has read on its own machine. */
+export type LocalFacts = Pick<DoctorFacts, 'agent' | 'authorities'> & Pick<StoreFacts, 'isOwn'>;
+
+const noMachine: LocalFacts = {
+  agent: { unknown: 'the files of nodes can be read only there', next: 'run photoncloud-ctl doctor on the nodes too' },
+  isOwn: false,
+};
+
+/**
+ * Runs the checks of the topics, or all. `local` is no input, because only the process itself can read it; without it, the machine is
+ * reported as not checked. Throws `invalid_argument` for an unknown topic; an error of the store becomes a finding.
+ */
+export async function diagnoseCluster(
+  context: OpContext & { local?: LocalFacts },
+  { topics: requested = [] }: { topics?: readonly Topic[] },
+): Promise<Finding[]> {
+  const unknown = requested.find((topic) => !topics.includes(topic));
+  if (unknown !== undefined)
+    throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, { expected: `one of ${topics.join(', ')}` });
+  const { isOwn, ...machine } = context.local ?? noMachine;
+  const store = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
+  return diagnose({ nowMs: context.clock.now(), ...machine, store: { ...store, isOwn } }, requested.length === 0 ? topics : requested);
+}
+
+/** Reads each kind separately, because nodes and operators have different permissions. `nodeId`: the node of the caller's machine. */
+async function gatherStore(context: OpContext, nodeId: string | undefined): Promise<Omit<StoreFacts, 'isOwn'>> {
+  const broken: string[] = [];
+  const access = inspectStore(context, (store) => store.state());
+  const people = inspectStore(context, (store) => store.people(context.operator));
+  const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
+    known(() => recordsOf(context, kind, ids, broken));
+  const [meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
+    known(() => recordOf(context, 'cluster')),
+    known(() => recordOf(context, 'ca')),
+    all('revoked-certificate'),
+    all('node'),
+    all('controller'),
+    known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => idsOfFound(found)))),
+    all('issued-certificate'),
+    all('node-certificate'),
+    all('assignment'),
+  ]);
+  // A node may read only its own assignments.
+  const assignments = isKnown(everywhere) || nodeId === undefined ? everywhere : await all('assignment', nodeId);
+  const assigned = isKnown(assignments)
+    ? { value: new Set(assignments.value.map(({ node_id: node, service }) => `${node}/${service}`)) }
+    : assignments;
+  const records = { meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
+  return { ...records, access: await access, people: await people };
+}
+
+async function recordsOf<K extends Kind>(
+  context: OpContext,
+  kind: K,
+  ids: readonly string[],
+  broken: string[],
+): Promise<RecordByKind[K][]> {
+  const found = await listKind(context, kind, ids);
+  for (const one of found) if (!one.ok) broken.push(one.invalid.key);
+  return found.flatMap((one) => (one.ok ? [one.entry.record as RecordByKind[K]] : []));
+}
+
+async function recordOf<K extends Kind>(context: OpContext, kind: K): Promise<RecordByKind[K] | undefined> {
+  const found = await readOne(context, kind, []);
+  if (found && !found.ok)
+    throw new PhotonError('invalid_record', 'the record is invalid', {
+      where: found.invalid.key,
+      next: adviceOn('invalid_record', { edit: editCommand(kind) }),
+    });
+  return found?.entry.record as RecordByKind[K] | undefined;
+}

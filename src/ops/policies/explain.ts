@@ -1,0 +1,96 @@
+// Explains how the policies treat a call between two services.
+import type { ClusterMeta, MTLSPolicy, Service } from '#model/generated.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
+import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/security/mtls-policy.ts';
+import { anyService } from '#plan/security/policy-order.ts';
+import type { OpContext } from '#ops/context.ts';
+import { parseWholeIds } from '#ops/records/kinds.ts';
+import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { readMeta } from './meta.ts';
+
+type Resolved = ReturnType<typeof resolvePolicy>;
+
+/** Whether a call is allowed, and by which rule. */
+export interface AccessExplanation {
+  source: string;
+  target: string;
+  environment: ClusterMeta['environment'];
+  access: 'allow' | 'deny';
+  access_rule: string;
+  warnings: string[];
+}
+
+/** Also how the call is secured: the source uses the transport in `speaks`, and the target accepts those in `accepts`. */
+export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode' | 'speaks' | 'accepts'> {
+  mtls_required: boolean;
+  rule: string;
+  /** The target learns the identity of the caller. */
+  identified: boolean;
+  /** False if the target has no sidecar, so that nothing enforces its access. */
+  enforced: boolean;
+  /** Rules that open the target to callers without an identity. */
+  anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
+}
+
+/**
+ * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is explained: agents
+ * always secure the connections of people. Throws `invalid_argument` for a malformed name, and `not_found` without a valid meta record.
+ */
+export async function explainPolicy(
+  context: OpContext,
+  input: { source: string; target: string },
+): Promise<AccessExplanation | CallExplanation> {
+  const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
+  const [meta, found, policies] = await Promise.all([
+    readMeta(context),
+    readOne(context, 'service', [target]),
+    listKind(context, 'policy'),
+  ]);
+  const warnings = found ? [] : [await unknownService(context, target)];
+  if (![anyService, peopleCaller, reservedService].includes(source) && !(await readOne(context, 'service', [source])))
+    warnings.push(await unknownService(context, source));
+  const targetService: PolicyTarget = found && (found.ok ? (found.entry.record as Service) : 'unknown');
+  const { environment } = meta;
+  const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
+  const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };
+  const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
+    const { allowed, rule } = accessOf(query, caller);
+    return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
+  };
+  if (source === peopleCaller) return { source, target, environment, ...accessFor(source), warnings };
+  const { mode, mtlsRequired, speaks, accepts, rule } = resolvePolicy({ ...query, source });
+  const identified = source !== anyService && speaks === 'mtls';
+  const openings = anonymousOpenings(query).map((one) => ({
+    source: one.source,
+    transports: one.transports,
+    rule: describeRule(one.rule),
+  }));
+  for (const one of openings)
+    warnings.push(
+      `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
+    );
+  const invalid = policies.filter(({ ok }) => !ok).flatMap(idsOfFound);
+  if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
+  return {
+    source,
+    target,
+    environment,
+    mode,
+    mtls_required: mtlsRequired,
+    speaks,
+    accepts,
+    rule: describeRule(rule),
+    ...accessFor(identified ? source : undefined),
+    identified,
+    enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
+    anonymous_openings: openings,
+    warnings,
+  };
+}
+
+async function unknownService(context: OpContext, name: string): Promise<string> {
+  const near = nearest(name, (await listKind(context, 'service')).flatMap(idsOfFound));
+  return `there is no service ${name}${near ? `; did you mean ${near}?` : ''}`;
+}

@@ -1,0 +1,86 @@
+// Lists the records of a kind, valid or not.
+import type { Service } from '#model/generated.ts';
+import { idFields } from '#model/keys.ts';
+import type { Kind } from '#model/kinds.ts';
+import type { UnknownField } from '#model/validation/problem.ts';
+import type { OpContext } from '#ops/context.ts';
+import { isJobName, kindOf, parseIds } from './kinds.ts';
+import { checkExists, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable } from './read.ts';
+
+/** `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are selected. */
+export interface Selection {
+  kind: string;
+  ids?: readonly string[] | undefined;
+}
+
+/** A record with what only the store knows about it. */
+export interface ListedRecord {
+  kind: Kind;
+  /** The ids in its key, joined by slashes. */
+  id: string;
+  key: string;
+  valid: boolean;
+  /** In decimal; absent without a lease. */
+  lease?: string;
+  /** Absent if the schema knows all fields. */
+  unknown_fields?: UnknownField[];
+  /** The document that `apply` accepts; of an invalid record, its `problems` and its `text`. */
+  record: Record<string, unknown>;
+}
+
+/** A stored record as operations return it. */
+export function listed(found: Found): ListedRecord {
+  const { key } = found.ok ? found.entry : found.invalid;
+  const { lease = '0', unknown = [] } = entryOf(found) ?? {};
+  return {
+    kind: kindOfFound(found),
+    id: idsOfFound(found).join('/'),
+    key,
+    valid: found.ok,
+    ...(lease !== '0' && { lease }),
+    ...(unknown.length > 0 && { unknown_fields: unknown }),
+    record: printable(found),
+  };
+}
+
+/** The selected records, possibly none. Throws `invalid_argument` for an unknown kind or a malformed id. */
+export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
+  const kind = kindOf(name);
+  const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
+  const found = (await Promise.all(selected.map((some) => listKind(context, kind, some)))).flat();
+  return (isJobName(name) ? found.filter(isJob) : found).map(listed);
+}
+
+function isJob(found: Found): boolean {
+  return (entryOf(found)?.record as Service | undefined)?.kind === 'job';
+}
+
+/** The result of `getRecords`. */
+export interface Listing {
+  kind: Kind;
+  /** The selection names exactly one record. */
+  single: boolean;
+  records: ListedRecord[];
+}
+
+/**
+ * As `listRecords`, for what a person typed: the last part of an id is enough. Throws `not_found` if an id matches no record, and
+ * `invalid_argument` if the cluster does not exist.
+ */
+export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {
+  const kind = kindOf(name);
+  const selected = ids.length === 0 && idFields(kind).length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
+  if (selected.length === 0) {
+    const records = await listRecords(context, { kind: name });
+    if (records.length === 0) await checkExists(context);
+    return { kind, single: false, records };
+  }
+  const records: ListedRecord[] = [];
+  let single = false;
+  for (const some of selected) {
+    const { found, one } = await findRecords(context, kind, some);
+    records.push(...found.map(listed));
+    single = one && selected.length === 1;
+  }
+  return { kind, single, records };
+}

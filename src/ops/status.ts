@@ -1,0 +1,34 @@
+// Reads an overview of the cluster.
+import { parseEntry } from '#model/entry.ts';
+import type { ClusterMeta, WaitingMachine } from '#model/generated.ts';
+import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/keys.ts';
+import { isKnown } from '#plan/doctor/finding.ts';
+import { type ClusterStatus, summarizeCluster } from '#plan/why/status.ts';
+import type { OpContext } from './context.ts';
+import { inspectStore } from './doctor/inspect.ts';
+import { lastReadable } from './records/history.ts';
+import { entryOf, listKind } from './records/read.ts';
+
+/** Nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`. */
+export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
+  const { store, clusterId } = context;
+  const [{ kvs, revision }, access] = await Promise.all([
+    store.list(clusterPrefix(clusterId)),
+    inspectStore(context, (one) => one.state()),
+  ]);
+  const own = `${clusterPrefix(clusterId)}controller/`;
+  const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
+  const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));
+  const machines = (await listKind(context, 'waiting-machine')).flatMap(
+    (one) => (entryOf(one)?.record as WaitingMachine | undefined) ?? [],
+  );
+  return summarizeCluster({
+    leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
+    revision,
+    all: kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []),
+    strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
+    waiting: machines.filter(({ decision }) => decision === undefined).length,
+    previousMeta: previous?.entry.record as ClusterMeta | undefined,
+    access: isKnown(access) ? access.value : undefined,
+  });
+}

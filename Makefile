@@ -43,6 +43,7 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	biome format .
 	knip
 	node schemas/generate.ts --check
+	node schemas/etcd-messages.ts --check
 	node .ci/words.ts
 	node schemas/docs.ts --check
 
@@ -107,8 +108,9 @@ bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel
 	@e2e/setup.sh bench-mesh
 	node bench/mesh/main.ts $(BENCH)
 
-generate: $(validators) ## Regenerate types and docs from schemas/
+generate: $(validators) ## Regenerate types and docs from schemas/ and etcd's .proto files
 	node schemas/generate.ts
+	node schemas/etcd-messages.ts
 	node schemas/docs.ts
 
 format: $(validators) ## Format the sources

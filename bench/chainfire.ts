@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RunningEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { Client } from '#chainfire/testing/client.ts';
-import { type Draft, encoded, type Message } from '#chainfire/wire/codec.ts';
+import { type Draft, encoded, type Message } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 import { residentMiB } from './processes.ts';
 import { type Figure, median } from './report.ts';

@@ -3,12 +3,12 @@
 import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:net';
 import { GrpcServer, unary } from '#chainfire/grpc.ts';
-import { field, message } from '#chainfire/wire/codec.ts';
+import { message } from '#chainfire/wire/protobuf.ts';
 import { Nothing } from '#chainfire/wire/etcd.ts';
 import { replies } from './app.ts';
 
 const [port, countersPort] = process.argv.slice(2).map(Number);
-const Reply = message<{ text: string }>({ text: [1, field.text] });
+const Reply = message<{ text: string }>('Reply', { text: { id: 1, type: 'string' } });
 let requests = 0;
 
 const answering = (text: string): ReturnType<typeof unary> =>

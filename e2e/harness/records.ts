@@ -1,7 +1,7 @@
 // Reads records and revokes leases without the programs' own store client, so that an error in that client can't hide a problem.
 // Tests that wait read ten times a second: a new process for each read would slow down the programs under test.
 import { Client } from '#chainfire/testing/client.ts';
-import { Done, KeyValue, LeaseId, RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
+import { Done, KeyValue, LeaseRevokeRequest, RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
 import { patienceMs, waitFor } from './scratch.ts';
 
 /** PEM files, read. */
@@ -38,7 +38,7 @@ export async function readStore(cluster: Stored, path: string): Promise<{ revisi
 export async function revokeLease(cluster: Stored, path: string): Promise<void> {
   const revoke = async (client: Client): Promise<true> => {
     const { kvs } = await client.call('KV/Range', RangeRequest, RangeResponse, { key: Buffer.from(key(cluster, path)) });
-    for (const kv of kvs) await client.call('Lease/LeaseRevoke', LeaseId, Done, { ID: KeyValue.decode(kv).lease });
+    for (const kv of kvs) await client.call('Lease/LeaseRevoke', LeaseRevokeRequest, Done, { ID: KeyValue.decode(kv).lease });
     return true;
   };
   // The members of the store may be electing their leader.

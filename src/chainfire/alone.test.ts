@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { maxKeyBytes } from './data/records.ts';
 import { Client } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
-import type { Draft } from './wire/codec.ts';
+import type { Draft } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 let server: RunningServer;
@@ -167,7 +167,7 @@ const removals: Record<string, (lease: bigint) => Promise<Buffer[]>> = {
     return responses[0]?.response_txn?.responses[0]?.response_delete_range?.prev_kvs ?? [];
   },
   'a lease': async (ID) => {
-    await client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID });
+    await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID });
     return [];
   },
 };

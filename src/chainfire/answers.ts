@@ -4,33 +4,23 @@ import { headerBlock } from '#http2/hpack.ts';
 import type { Call } from './calls.ts';
 import { codes, StatusError } from './errors.ts';
 import { type Steps, turn } from './sliced-work.ts';
-import { type Deferred, type Draft, type Message, Writer } from './wire/codec.ts';
+import type { EncodedList, Part } from './wire/encoded-list.ts';
+import { type Draft, framed, type Message } from './wire/protobuf.ts';
 
 /** The largest message that gRPC clients accept. */
 const maxBytes = 2 ** 31 - 1;
 const headers = { ':status': '200', 'content-type': 'application/grpc' };
 const begun = headerBlock(headers);
 const ended = headerBlock({ 'grpc-status': '0', 'grpc-message': '' });
-const writer = new Writer();
 
 export const begin = (call: Call): void => call.headers(begun);
 export const end = (call: Call): void => call.end(ended);
 
 export function send<T>(call: Call, type: Message<T>, answer: Draft<T>): void {
-  write(type, answer);
-  for (const part of writer.takeParts()) {
+  for (const part of framed(type, answer).parts) {
     if (Buffer.isBuffer(part)) call.data(part);
     else for (const piece of part.pieces()) call.data(piece);
   }
-}
-
-/** Returns the length of the message. */
-function write<T>(type: Message<T>, answer: Draft<T>): number {
-  type.write(writer, answer);
-  const { length } = writer;
-  writer.uint32(Math.min(length, maxBytes));
-  writer.byte(0);
-  return length;
 }
 
 /** Percent-encodes the characters that a header field cannot contain. */
@@ -111,14 +101,13 @@ async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
 }
 
 /** Throws StatusError, with gRPC's text, if the message is longer than clients accept. */
-function partsOf<T>(type: Message<T>, answer: Draft<T>): (Buffer | Deferred)[] {
-  const length = write(type, answer);
-  const parts = writer.takeParts();
+function partsOf<T>(type: Message<T>, answer: Draft<T>): Part[] {
+  const { length, parts } = framed(type, answer);
   if (length <= maxBytes) return parts;
   throw new StatusError(codes.resourceExhausted, `grpc: trying to send message larger than max (${length} vs. ${maxBytes})`);
 }
 
-async function sendPieces(call: Call, part: Deferred): Promise<void> {
+async function sendPieces(call: Call, part: EncodedList): Promise<void> {
   const pieces = part.pieces();
   for (;;) {
     await call.drained();

@@ -53,7 +53,7 @@ test('a client gets no more watches than its limit, over all its connections; ot
 
 test('a client gets no more open requests than its limit; others do', async () => {
   const client = from('127.0.0.3');
-  const open = () => client.open('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse);
+  const open = () => client.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   const all = Array.from({ length: count }, open);
   for (const one of all) one.send({ ID: 1n });
   await Promise.all(all.map((one) => one.next()));

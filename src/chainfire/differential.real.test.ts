@@ -7,7 +7,7 @@ import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type ChainfireServer, startServer } from './server.ts';
 import { Client, RefusedCall } from './testing/client.ts';
-import type { Draft } from './wire/codec.ts';
+import type { Draft } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 const runs = Number(process.env['RUNS'] ?? 100);
@@ -126,7 +126,7 @@ function normal(answer: unknown): unknown {
   if (typeof answer !== 'object' || answer === null) return answer;
   return Object.fromEntries(
     Object.entries(answer).map(([name, one]: [string, unknown]) => {
-      if (name === 'header') return [name, (one as wire.Header | undefined)?.revision];
+      if (name === 'header') return [name, (one as wire.ResponseHeader | undefined)?.revision];
       if (name === 'prev_kv' || name === 'kv')
         return [name, (one as Buffer).length > 0 ? normal(wire.KeyValue.decode(one as Buffer)) : undefined];
       if (name === 'kvs' || name === 'prev_kvs') return [name, (one as Buffer[]).map((kv) => normal(wire.KeyValue.decode(kv)))];
@@ -153,7 +153,7 @@ async function answerOf(client: Client, act: Act, newest: number): Promise<unkno
       return client.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision: newest - act.back, physical: true });
     if (act.kind === 'grant')
       return client.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { ID: act.ID, TTL: 1000 });
-    if (act.kind === 'revoke') return client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID: act.ID });
+    if (act.kind === 'revoke') return client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID: act.ID });
     if (act.kind === 'keys') return keysOf(client, act.ID);
     const back = act.request.revision ?? 0;
     return client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, {
@@ -178,7 +178,7 @@ async function revisionOf(client: Client): Promise<number> {
 /** Brings both servers to the same revision, without keys and leases. */
 async function beginAlike(...both: [Client, Client]): Promise<void> {
   for (const client of both)
-    for (const ID of [1n, 2n]) await client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID }).catch(() => undefined);
+    for (const ID of [1n, 2n]) await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID }).catch(() => undefined);
   const put = (client: Client): Promise<wire.PutResponse> =>
     client.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: Buffer.from('z') });
   const reached = await Promise.all(both.map(async (client) => (await put(client)).header?.revision ?? 0));

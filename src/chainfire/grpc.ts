@@ -7,7 +7,7 @@ import { type Field, valueOf } from '#http2/field.ts';
 import { begin, end, fail, LongAnswer, type Pages, send, sendLong, sendPage } from './answers.ts';
 import { type Call, type CallUser, ClientCalls } from './calls.ts';
 import { type Client, type ClientLimits, Clients } from './clients.ts';
-import { type Draft, type Message, WireError } from './wire/codec.ts';
+import { type Draft, type Message, WireError } from './wire/protobuf.ts';
 
 /** The sender of a call, from its connection and metadata. */
 export interface Caller {
@@ -41,6 +41,8 @@ export interface Method {
 
 /** The limit of one message: etcd's limit for a request, plus room for the fields around it. */
 export const maxMessageBytes = 1_572_864 + 524_288;
+/** Several times what a transaction of 2,048 operations needs. A million empty operations would block the server for a second. */
+const maxTokens = 200_000;
 const prefixLength = 5;
 
 // ---------------------------------------------------------------- messages
@@ -85,7 +87,7 @@ function sizeOf(bytes: Buffer): number {
 
 function decoded<T>(type: Message<T>, bytes: Buffer): T {
   try {
-    return type.decode(bytes);
+    return type.decode(bytes, maxTokens);
   } catch (thrown) {
     if (thrown instanceof WireError) throw new StatusError(codes.internal, `grpc: error unmarshalling request: ${thrown.message}`);
     throw thrown;

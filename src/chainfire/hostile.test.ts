@@ -11,6 +11,7 @@ import { answering, startChainfireProgram } from './testing/subjects.ts';
 import { frame, frameHead, frameTypes, headLength, preface } from '#http2/frames.ts';
 import { headerBlock } from '#http2/hpack.ts';
 import * as wire from './wire/etcd.ts';
+import type { Message } from './wire/protobuf.ts';
 
 const fuzzS = Number(process.env['FUZZ_S'] ?? 3);
 
@@ -184,4 +185,17 @@ test('a response of 280 MB takes little memory, and a response that is longer th
     clearInterval(looking);
     asking.close();
   }
+});
+
+test('a transaction with a million fields or endless nesting is refused before it is decoded completely', async () => {
+  const raw = (bytes: Buffer): Message<object> => ({ ...wire.Nothing, write: (_, writer) => void writer.uint32(0x12).bytes(bytes) });
+  const ask = (op: Buffer) => neighbour.call('KV/Txn', raw(op), wire.TxnResponse, {});
+  await assert.rejects(ask(Buffer.alloc(2_000_000, '0a00', 'hex')), /^Error: 13: .*the message has too many fields/);
+  await assert.rejects(ask(Buffer.alloc(2_000_000, 0x7b)), /^Error: 13: .*maximum nesting depth exceeded/);
+  await checkOthers();
+});
+
+test('the built program keeps all 64 bits of a lease id', async () => {
+  const ID = 2n ** 63n - 15n;
+  assert.equal((await neighbour.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { ID, TTL: 600 })).ID, ID);
 });

@@ -100,7 +100,7 @@ test('a stop ends open watches and lease streams with the status that makes clie
   const watch = client.open('Watch/Watch', wire.WatchRequest, wire.WatchResponse);
   watch.send({ create_request: { key: Buffer.from('a') } });
   assert.ok((await watch.next()).created);
-  const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse);
+  const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   alive.send({ ID: 1n });
   await alive.next();
   const ends = Promise.all([watch, alive].map((one) => assert.rejects(one.next(), /^Error: 14: etcdserver: server stopped$/)));

@@ -5,7 +5,7 @@ import { runHere } from '#cli/testing/run.ts';
 import { clusterPrefix, keyOf } from '#model/keys.ts';
 import { Client } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
-import type { Draft, Message } from './wire/codec.ts';
+import type { Draft, Message } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 const refusal = /^Error: 8: etcdserver: mvcc: database space exceeded: the rest is reserved for controllers and operators$/;
@@ -14,7 +14,7 @@ const instance = (at: number): Buffer => Buffer.from(keyOf('prod', 'instance', '
 let server: RunningServer;
 let [root, operator, node]: Client[] = [];
 
-const auth = <T>(method: string, type: Message<T>, value: Draft<T>): Promise<wire.Answer> =>
+const auth = <T>(method: string, type: Message<T>, value: Draft<T>): Promise<wire.Done> =>
   (root as Client).call(`Auth/${method}`, type, wire.Done, value);
 const put = (client: Client | undefined, key: Buffer, size = 300_000): Promise<wire.PutResponse> =>
   (client as Client).call('KV/Put', wire.PutRequest, wire.PutResponse, { key, value: Buffer.alloc(size) });
@@ -22,22 +22,24 @@ const put = (client: Client | undefined, key: Buffer, size = 300_000): Promise<w
 /** Creates a user that may write all keys below a prefix. */
 async function addUser(name: string, prefix: string): Promise<void> {
   const perm = { permType: wire.permissionTypes.readwrite, key: Buffer.from(prefix), range_end: Buffer.from(prefix.replace(/\/$/, '0')) };
-  await auth('UserAdd', wire.UserAddRequest, { name, password: name });
-  await auth('RoleAdd', wire.Named, { name });
-  await auth('RoleGrantPermission', wire.RoleGrantPermissionRequest, { name, perm });
-  await auth('UserGrantRole', wire.UserRoleRequest, { name, role: name });
+  await auth('UserAdd', wire.AuthUserAddRequest, { name, password: name });
+  await auth('RoleAdd', wire.AuthRoleAddRequest, { name });
+  await auth('RoleGrantPermission', wire.AuthRoleGrantPermissionRequest, { name, perm });
+  await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: name, role: name });
 }
 
 before(async () => {
   server = await startChainfire({ quotaBytes: 8_388_608 });
   [root, operator, node] = Array.from({ length: 3 }, () => new Client(server.url));
-  await auth('UserAdd', wire.UserAddRequest, { name: 'root', password: 'root' });
-  await auth('UserGrantRole', wire.UserRoleRequest, { name: 'root', role: 'root' });
+  await auth('UserAdd', wire.AuthUserAddRequest, { name: 'root', password: 'root' });
+  await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: 'root', role: 'root' });
   await addUser('operator', clusterPrefix('prod'));
   await addUser('node', `${clusterPrefix('prod')}instances/`);
   await auth('AuthEnable', wire.Nothing, {});
   for (const [name, client] of Object.entries({ root, operator, node }) as [string, Client][])
-    client.token = (await client.call('Auth/Authenticate', wire.UserRequest, wire.AuthenticateResponse, { name, password: name })).token;
+    client.token = (
+      await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, { name, password: name })
+    ).token;
 });
 
 after(async () => {

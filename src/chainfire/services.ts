@@ -8,7 +8,7 @@ import type { PartialAnswer } from './data/keyspace.ts';
 import { type Answers, type Caller, type Method, streaming, unary } from './grpc.ts';
 import type { Store } from './store.ts';
 import { runNow, type Steps } from './sliced-work.ts';
-import type { Draft, Message } from './wire/codec.ts';
+import type { Draft, Message } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 /** The version that clients see: the etcd version whose behavior Chainfire follows. */
@@ -44,7 +44,7 @@ export function createMethods(options: ServiceOptions): Map<string, Method> {
 // ---------------------------------------------------------------- responses
 
 interface Headed {
-  header?: Draft<wire.Header> | undefined;
+  header?: Draft<wire.ResponseHeader> | undefined;
 }
 
 /** Adds the header with the ids of the server. The revision is the newest one, unless the response has its own. */
@@ -76,7 +76,7 @@ const isRoot = (actor: Actor): void => {
 };
 
 /** Adds the header to each response of a stream. */
-function headed<T extends wire.Answer>(store: Store, answers: Answers<T>): Answers<T> {
+function headed<T extends wire.Done>(store: Store, answers: Answers<T>): Answers<T> {
   return {
     get waitingBytes() {
       return answers.waitingBytes;
@@ -154,14 +154,14 @@ function lease(store: Store): Record<string, Method> {
         return { ID: id, TTL: ttlS };
       }),
     ),
-    LeaseRevoke: unary(wire.LeaseId, wire.Done, ({ ID }, caller) =>
+    LeaseRevoke: unary(wire.LeaseRevokeRequest, wire.Done, ({ ID }, caller) =>
       writtenInSteps(store, caller, function* () {
         permitLease(store.actor(caller), ID, leases);
         yield* store.revokeLease(ID);
         return {};
       }),
     ),
-    LeaseKeepAlive: streaming(wire.LeaseId, wire.LeaseKeepAliveResponse, (answers, caller) => {
+    LeaseKeepAlive: streaming(wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse, (answers, caller) => {
       const actor = store.actorOnStream(caller);
       return {
         onMessage: ({ ID }) => {
@@ -198,49 +198,43 @@ function auth(store: Store): Record<string, Method> {
         return {};
       }),
     );
-  const names = <T>(type: Message<T>, mayAsk: (actor: Actor, request: T) => boolean, list: (request: T) => string[]): Method =>
-    unary(type, wire.NamesResponse, (request, caller) => {
-      const actor = store.actor(caller);
-      if (!mayAsk(actor, request)) isRoot(actor);
-      return withHeader(store, { names: list(request) });
-    });
   return {
     AuthEnable: change(wire.Nothing, () => users.enable()),
     AuthDisable: change(wire.Nothing, () => users.disable()),
     AuthStatus: unary(wire.Nothing, wire.AuthStatusResponse, () =>
       withHeader(store, { enabled: users.enabled, authRevision: users.revision }),
     ),
-    Authenticate: unary(wire.UserRequest, wire.AuthenticateResponse, async ({ name, password }) =>
+    Authenticate: unary(wire.AuthenticateRequest, wire.AuthenticateResponse, async ({ name, password }) =>
       withHeader(store, { token: await users.authenticate(name, password) }),
     ),
-    UserAdd: change(wire.UserAddRequest, ({ name, password, options }) => users.addUser(name, options?.no_password ? undefined : password)),
-    UserDelete: change(wire.Named, ({ name }) => users.deleteUser(name)),
-    UserChangePassword: change(wire.UserRequest, ({ name, password }) => users.changePassword(name, password)),
-    UserGrantRole: change(wire.UserRoleRequest, ({ name, role }) => users.grantRole(name, role)),
-    UserRevokeRole: change(wire.UserRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
-    UserGet: names(
-      wire.Named,
-      (actor, { name }) => actor.name === name,
-      ({ name }) => users.rolesOf(name),
+    UserAdd: change(wire.AuthUserAddRequest, ({ name, password, options }) =>
+      users.addUser(name, options?.no_password ? undefined : password),
     ),
-    UserList: names(
-      wire.Nothing,
-      () => false,
-      () => users.users(),
-    ),
-    RoleAdd: change(wire.Named, ({ name }) => users.addRole(name)),
-    RoleDelete: change(wire.Named, ({ name }) => users.deleteRole(name)),
-    RoleGrantPermission: change(wire.RoleGrantPermissionRequest, ({ name, perm }) => users.grantPermission(name, perm)),
-    RoleRevokePermission: change(wire.RoleRevokePermissionRequest, ({ role, ...range }) => users.revokePermission(role, range)),
-    RoleList: names(
-      wire.Nothing,
-      () => false,
-      () => users.roles(),
-    ),
-    RoleGet: unary(wire.Named, wire.RoleGetResponse, ({ name }, caller) => {
+    UserDelete: change(wire.AuthUserDeleteRequest, ({ name }) => users.deleteUser(name)),
+    UserChangePassword: change(wire.AuthUserChangePasswordRequest, ({ name, password }) => users.changePassword(name, password)),
+    UserGrantRole: change(wire.AuthUserGrantRoleRequest, ({ user, role }) => users.grantRole(user, role)),
+    UserRevokeRole: change(wire.AuthUserRevokeRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
+    UserGet: unary(wire.AuthUserGetRequest, wire.AuthUserGetResponse, ({ name }, caller) => {
       const actor = store.actor(caller);
-      if (!actor.isRoot && !users.rolesOf(actor.name).includes(name)) throw refused('permission_denied');
-      return withHeader(store, { perm: users.permissionsOf(name) });
+      if (actor.name !== name) isRoot(actor);
+      return withHeader(store, { roles: users.rolesOf(name) });
+    }),
+    UserList: unary(wire.Nothing, wire.AuthUserListResponse, (_, caller) => {
+      isRoot(store.actor(caller));
+      return withHeader(store, { users: users.users() });
+    }),
+    RoleAdd: change(wire.AuthRoleAddRequest, ({ name }) => users.addRole(name)),
+    RoleDelete: change(wire.AuthRoleDeleteRequest, ({ role }) => users.deleteRole(role)),
+    RoleGrantPermission: change(wire.AuthRoleGrantPermissionRequest, ({ name, perm }) => users.grantPermission(name, perm)),
+    RoleRevokePermission: change(wire.AuthRoleRevokePermissionRequest, ({ role, ...range }) => users.revokePermission(role, range)),
+    RoleList: unary(wire.Nothing, wire.AuthRoleListResponse, (_, caller) => {
+      isRoot(store.actor(caller));
+      return withHeader(store, { roles: users.roles() });
+    }),
+    RoleGet: unary(wire.AuthRoleGetRequest, wire.AuthRoleGetResponse, ({ role }, caller) => {
+      const actor = store.actor(caller);
+      if (!actor.isRoot && !users.rolesOf(actor.name).includes(role)) throw refused('permission_denied');
+      return withHeader(store, { perm: users.permissionsOf(role) });
     }),
   };
 }
@@ -315,11 +309,11 @@ function checkSize(bytes: number): void {
 
 /** The empty name means the whole server. */
 const health: Record<string, Method> = {
-  Check: unary(wire.HealthRequest, wire.HealthResponse, ({ service }) => {
+  Check: unary(wire.HealthCheckRequest, wire.HealthCheckResponse, ({ service }) => {
     if (service !== '') throw new StatusError(codes.notFound, 'unknown service');
-    return { status: wire.healthStates.serving };
+    return { status: wire.servingStatuses.serving };
   }),
-  Watch: streaming(wire.HealthRequest, wire.HealthResponse, (answers) => ({
-    onMessage: ({ service }) => answers.send({ status: wire.healthStates[service === '' ? 'serving' : 'service_unknown'] }),
+  Watch: streaming(wire.HealthCheckRequest, wire.HealthCheckResponse, (answers) => ({
+    onMessage: ({ service }) => answers.send({ status: wire.servingStatuses[service === '' ? 'serving' : 'service_unknown'] }),
   })),
 };

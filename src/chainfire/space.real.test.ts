@@ -9,7 +9,7 @@ import { codes } from './errors.ts';
 import { Store } from './store.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
-import { type Draft, encoded } from './wire/codec.ts';
+import { type Draft, encoded } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 const isFull = (thrown: unknown): boolean =>

@@ -5,7 +5,7 @@ import { openEtcd } from '#store/etcd/client.ts';
 import { codes } from './errors.ts';
 import { Client, RefusedCall } from './testing/client.ts';
 import { type RunningServer, startChainfire } from './testing/subjects.ts';
-import type { Draft, Message } from './wire/codec.ts';
+import type { Draft, Message } from './wire/protobuf.ts';
 import * as wire from './wire/etcd.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -22,13 +22,13 @@ let server: RunningServer;
 let root: Client;
 let reader: Client;
 
-const auth = <T>(client: Client, method: string, type: Message<T>, value: Draft<T>): Promise<wire.Answer> =>
+const auth = <T>(client: Client, method: string, type: Message<T>, value: Draft<T>): Promise<wire.Done> =>
   client.call(`Auth/${method}`, type, wire.Done, value);
 const txn = (client: Client, request: Draft<wire.TxnRequest>): Promise<wire.TxnResponse> =>
   client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
 
 async function tokenOf(client: Client, name: string, password: string): Promise<string> {
-  return (await client.call('Auth/Authenticate', wire.UserRequest, wire.AuthenticateResponse, { name, password })).token;
+  return (await client.call('Auth/Authenticate', wire.AuthenticateRequest, wire.AuthenticateResponse, { name, password })).token;
 }
 
 before(async () => {
@@ -37,16 +37,16 @@ before(async () => {
   reader = new Client(server.url);
   await assert.rejects(auth(root, 'AuthEnable', wire.Nothing, {}), refused('root user does not exist'));
   await assert.rejects(tokenOf(root, 'root', 'secret'), refused('authentication is not enabled'));
-  await auth(root, 'UserAdd', wire.UserAddRequest, { name: 'root', password: 'secret' });
+  await auth(root, 'UserAdd', wire.AuthUserAddRequest, { name: 'root', password: 'secret' });
   await assert.rejects(auth(root, 'AuthEnable', wire.Nothing, {}), refused('root user does not have root role'));
-  await auth(root, 'UserGrantRole', wire.UserRoleRequest, { name: 'root', role: 'root' });
-  await auth(root, 'UserAdd', wire.UserAddRequest, { name: 'ann', password: 'ann' });
-  await auth(root, 'RoleAdd', wire.Named, { name: 'own' });
+  await auth(root, 'UserGrantRole', wire.AuthUserGrantRoleRequest, { user: 'root', role: 'root' });
+  await auth(root, 'UserAdd', wire.AuthUserAddRequest, { name: 'ann', password: 'ann' });
+  await auth(root, 'RoleAdd', wire.AuthRoleAddRequest, { name: 'own' });
   const own = { permType: wire.permissionTypes.readwrite, key: bytes('own/'), range_end: bytes('own0') };
-  await auth(root, 'RoleGrantPermission', wire.RoleGrantPermissionRequest, { name: 'own', perm: own });
+  await auth(root, 'RoleGrantPermission', wire.AuthRoleGrantPermissionRequest, { name: 'own', perm: own });
   const read = { permType: wire.permissionTypes.read, key: bytes('shared/'), range_end: bytes('shared0') };
-  await auth(root, 'RoleGrantPermission', wire.RoleGrantPermissionRequest, { name: 'own', perm: read });
-  await auth(root, 'UserGrantRole', wire.UserRoleRequest, { name: 'ann', role: 'own' });
+  await auth(root, 'RoleGrantPermission', wire.AuthRoleGrantPermissionRequest, { name: 'own', perm: read });
+  await auth(root, 'UserGrantRole', wire.AuthUserGrantRoleRequest, { user: 'ann', role: 'own' });
   await auth(root, 'AuthEnable', wire.Nothing, {});
   root.token = await tokenOf(root, 'root', 'secret');
   reader.token = await tokenOf(reader, 'ann', 'ann');
@@ -69,7 +69,7 @@ test('a client without a token, or with an invalid one, can do nothing', async (
       nobody.call('Lease/LeaseTimeToLive', wire.LeaseTimeToLiveRequest, wire.LeaseTimeToLiveResponse, { ID: 1n }),
       empty,
     );
-    await assert.rejects(nobody.call('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse, { ID: 1n }), empty);
+    await assert.rejects(nobody.call('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse, { ID: 1n }), empty);
     await assert.rejects(tokenOf(nobody, 'ann', 'wrong'), refused('authentication failed, invalid user ID or password'));
     nobody.token = 'made up';
     await assert.rejects(txn(nobody, {}), refused('invalid auth token'));
@@ -89,14 +89,14 @@ test('a permission applies to its range, and to each operation in nested transac
   await assert.rejects(txn(reader, { success: [inner(put('other'), 20)] }), denied);
   await assert.rejects(txn(reader, { success: [inner({ request_range: { key: bytes('own/'), range_end: bytes('own1') } }, 3)] }), denied);
   await assert.rejects(txn(reader, { compare: [{ key: bytes('other') }] }), denied);
-  await assert.rejects(auth(reader, 'UserAdd', wire.UserAddRequest, { name: 'eve', password: 'x' }), denied);
+  await assert.rejects(auth(reader, 'UserAdd', wire.AuthUserAddRequest, { name: 'eve', password: 'x' }), denied);
 });
 
 test('a client that may not delete a key may neither revoke its lease nor keep it alive', async () => {
   const { ID } = await root.call('Lease/LeaseGrant', wire.LeaseGrantRequest, wire.LeaseGrantResponse, { TTL: 60 });
   await root.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes('other'), lease: ID });
-  await assert.rejects(reader.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID }), denied);
-  const keeping = reader.open('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse);
+  await assert.rejects(reader.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID }), denied);
+  const keeping = reader.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   keeping.send({ ID });
   await assert.rejects(keeping.next(), denied);
   const names = { ID, keys: true };
@@ -120,7 +120,7 @@ test('an open watch is canceled when its permission is revoked', async () => {
   assert.equal((await watch.next()).canceled, false);
   await root.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes('shared/a') });
   assert.equal((await watch.next()).events.length, 1);
-  await auth(root, 'RoleRevokePermission', wire.RoleRevokePermissionRequest, { role: 'own', ...shared });
+  await auth(root, 'RoleRevokePermission', wire.AuthRoleRevokePermissionRequest, { role: 'own', ...shared });
   assert.equal((await watch.next()).canceled, true);
   await assert.rejects(txn(reader, { success: [{ request_range: { key: bytes('shared/a') } }] }), denied);
   watch.end();
@@ -134,8 +134,8 @@ test('a watch continues when its token expires, and is canceled when its user is
   t.mock.method(performance, 'now', () => now() + 3_600_000);
   await assert.rejects(txn(reader, {}), refused('invalid auth token'));
   root.token = await tokenOf(root, 'root', 'secret');
-  await auth(root, 'UserAdd', wire.UserAddRequest, { name: 'ben', options: { no_password: true } });
-  await auth(root, 'UserChangePassword', wire.UserRequest, { name: 'ben', password: 'ben' });
+  await auth(root, 'UserAdd', wire.AuthUserAddRequest, { name: 'ben', options: { no_password: true } });
+  await auth(root, 'UserChangePassword', wire.AuthUserChangePasswordRequest, { name: 'ben', password: 'ben' });
   await assert.rejects(tokenOf(root, 'ben', 'ben'), refused('authentication failed, invalid user ID or password'));
   await root.call('KV/Put', wire.PutRequest, wire.PutResponse, { key: bytes('own/a') });
   assert.equal((await watch.next()).events.length, 1);
@@ -151,7 +151,7 @@ test('a program keeps its lease alive after its token has expired', async () => 
   try {
     const lease = await store.leaseGrant(60);
     // Changing to the same password also ends the tokens.
-    await auth(root, 'UserChangePassword', wire.UserRequest, { name: 'ann', password: 'ann' });
+    await auth(root, 'UserChangePassword', wire.AuthUserChangePasswordRequest, { name: 'ann', password: 'ann' });
     assert.equal(await store.leaseKeepAlive(lease), 60);
   } finally {
     await store.close();
@@ -160,10 +160,10 @@ test('a program keeps its lease alive after its token has expired', async () => 
 });
 
 test('a token ends when its user is deleted or the password changes', async () => {
-  await auth(root, 'UserChangePassword', wire.UserRequest, { name: 'ann', password: 'new' });
+  await auth(root, 'UserChangePassword', wire.AuthUserChangePasswordRequest, { name: 'ann', password: 'new' });
   await assert.rejects(txn(reader, {}), refused('invalid auth token'));
   reader.token = await tokenOf(reader, 'ann', 'new');
   await txn(reader, {});
-  await auth(root, 'UserDelete', wire.Named, { name: 'ann' });
+  await auth(root, 'UserDelete', wire.AuthUserDeleteRequest, { name: 'ann' });
   await assert.rejects(txn(reader, {}), refused('invalid auth token'));
 });

@@ -8,17 +8,9 @@ import { type Entry, isBefore, maxKeyBytes, type Place } from './data/records.ts
 import type { Client } from './clients.ts';
 import { refused } from './errors.ts';
 import type { Answers, Caller, Listener } from './grpc.ts';
-import { type Draft, Elements, encoded, noBytes } from './wire/codec.ts';
-import {
-  Event,
-  eventsNumber,
-  eventTypes,
-  filterTypes,
-  KeyValue,
-  type WatchCreateRequest,
-  type WatchRequest,
-  type WatchResponse,
-} from './wire/etcd.ts';
+import { Elements } from './wire/encoded-list.ts';
+import { type Draft, encoded, noBytes } from './wire/protobuf.ts';
+import { Event, eventTypes, filterTypes, KeyValue, type WatchCreateRequest, type WatchRequest, WatchResponse } from './wire/etcd.ts';
 
 /** A change as watches need it. It is encoded when the first watch needs it. */
 interface Change extends Place {
@@ -401,7 +393,7 @@ class WatchSession implements Listener<WatchRequest> {
         if (!isWithin) this.#sendGathered(watch);
         last = undefined;
       }
-      if (!last) watch.gathered.push((last = new Elements(eventsNumber)));
+      if (!last) watch.gathered.push((last = new Elements(WatchResponse.fields.events)));
       last.add(change.bytes(watch.wantsPrevious), 0);
       watch.gatheredUpTo = change.revision;
     }

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
-import type { Draft, Message } from '#chainfire/wire/codec.ts';
+import type { Draft, Message } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
@@ -24,7 +24,7 @@ function clientOf(who: StoreClient): { connect: () => Client; fingerprint: strin
   return { connect: () => new Client(server.url, { ca, cert, key }), fingerprint };
 }
 
-const auth = <T>(method: string, type: Message<T>, value: Draft<T>): Promise<wire.Answer> =>
+const auth = <T>(method: string, type: Message<T>, value: Draft<T>): Promise<wire.Done> =>
   controller.call(`Auth/${method}`, type, wire.Done, value);
 
 /** Writes the record as a controller does. */
@@ -57,13 +57,13 @@ before(async () => {
   server = await startChainfire({ tls: { cert, key, clientCa } });
   controller = clientOf({ kind: 'controller' }).connect();
   for (const name of ['root', storeUser('prod', { kind: 'controller' }), storeUser('prod', { kind: 'node', name: 'a' })])
-    await auth('UserAdd', wire.UserAddRequest, { name, options: { no_password: true } });
+    await auth('UserAdd', wire.AuthUserAddRequest, { name, options: { no_password: true } });
   for (const name of ['root', storeUser('prod', { kind: 'controller' })])
-    await auth('UserGrantRole', wire.UserRoleRequest, { name, role: 'root' });
-  await auth('RoleAdd', wire.Named, { name: 'node' });
+    await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: name, role: 'root' });
+  await auth('RoleAdd', wire.AuthRoleAddRequest, { name: 'node' });
   const perm = { permType: wire.permissionTypes.read, key: Buffer.from('a') };
-  await auth('RoleGrantPermission', wire.RoleGrantPermissionRequest, { name: 'node', perm });
-  await auth('UserGrantRole', wire.UserRoleRequest, { name: storeUser('prod', { kind: 'node', name: 'a' }), role: 'node' });
+  await auth('RoleGrantPermission', wire.AuthRoleGrantPermissionRequest, { name: 'node', perm });
+  await auth('UserGrantRole', wire.AuthUserGrantRoleRequest, { user: storeUser('prod', { kind: 'node', name: 'a' }), role: 'node' });
 });
 
 after(async () => {

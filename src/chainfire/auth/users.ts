@@ -5,7 +5,7 @@ import { randomBytes, scrypt, scryptSync, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import PQueue from 'p-queue';
 import { refused } from '#chainfire/errors.ts';
-import { encoded } from '#chainfire/wire/codec.ts';
+import { encoded } from '#chainfire/wire/protobuf.ts';
 import { Permission, permissionTypes } from '#chainfire/wire/etcd.ts';
 import type { Data } from '#chainfire/data/database.ts';
 import { maxKeyBytes } from '#chainfire/data/records.ts';

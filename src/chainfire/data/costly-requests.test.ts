@@ -6,7 +6,7 @@ import { checkTransaction } from './checks.ts';
 import { keyRange } from './range.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
-import { encoded } from '#chainfire/wire/codec.ts';
+import { encoded } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -37,7 +37,7 @@ test('a transaction with thousands of nested operations is refused', () => {
 });
 
 test('the comparisons of a transaction read a limited number of keys', async () => {
-  const compare = { key: bytes('a/'), range_end: bytes('a0'), result: wire.comparisons.greater, version: 0 };
+  const compare = { key: bytes('a/'), range_end: bytes('a0'), result: wire.compareResults.greater, version: 0 };
   assert.ok((await transact({ compare: [compare] })).succeeded);
   await assert.rejects(transact({ compare: [compare, compare] }), /too many keys in the comparisons/);
 });

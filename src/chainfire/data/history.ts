@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import type { Database } from 'lmdb';
 import { refused } from '#chainfire/errors.ts';
 import { Pace, type Steps } from '#chainfire/sliced-work.ts';
-import type { Draft } from '#chainfire/wire/codec.ts';
+import type { Draft } from '#chainfire/wire/protobuf.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import {
   deletionBytes,

@@ -5,15 +5,14 @@
 // transactions, with no other change in between: if it does not finish, call `undoSome` to remove what it wrote.
 import { refused } from '#chainfire/errors.ts';
 import { Pace, type Steps } from '#chainfire/sliced-work.ts';
-import { type Draft, noBytes } from '#chainfire/wire/codec.ts';
+import { type Draft, noBytes } from '#chainfire/wire/protobuf.ts';
 import {
   type Compare,
-  comparisons,
+  compareResults,
   compareTargets,
   type DeleteRangeRequest,
-  type DeleteRangeResponse,
+  DeleteRangeResponse,
   KeyValue,
-  prevKvsNumber,
   type PutRequest,
   type PutResponse,
   type RangeRequest,
@@ -197,7 +196,7 @@ export class Keyspace {
   *#deleteRange(request: DeleteRangeRequest, change: Change): Steps<Draft<DeleteRangeResponse>> {
     const { history } = this;
     const { pace } = change;
-    const before = request.prev_kv ? new Kvs(history, prevKvsNumber, pace) : undefined;
+    const before = request.prev_kv ? new Kvs(history, DeleteRangeResponse.fields.prev_kvs, pace) : undefined;
     let deleted = 0;
     let isLong = false;
     for (let rest = keyRange(request.key, request.range_end); rest; ) {
@@ -249,9 +248,9 @@ export class Keyspace {
 
   #matches(compare: Compare, version: Version | undefined): boolean {
     const order = this.#order(compare, version);
-    if (compare.result === comparisons.equal) return order === 0;
-    if (compare.result === comparisons.not_equal) return order !== 0;
-    return compare.result === comparisons.greater ? order > 0 : order < 0;
+    if (compare.result === compareResults.equal) return order === 0;
+    if (compare.result === compareResults.not_equal) return order !== 0;
+    return compare.result === compareResults.greater ? order > 0 : order < 0;
   }
 
   /** Negative if the stored value is less than the value in the comparison. */

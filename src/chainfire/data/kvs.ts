@@ -3,7 +3,8 @@
 // so no response takes more than a few MiB.
 // Callers must: prevent compaction of these revisions until the response is sent.
 import { refused } from '#chainfire/errors.ts';
-import { type Deferred, elementBytes, Elements, encoded, noBytes, type Prepared, type Writer } from '#chainfire/wire/codec.ts';
+import { elementBytes, Elements, EncodedList } from '#chainfire/wire/encoded-list.ts';
+import { encoded, noBytes } from '#chainfire/wire/protobuf.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Pace } from '#chainfire/sliced-work.ts';
 import type { History } from './history.ts';
@@ -11,21 +12,20 @@ import { kvStart, placeLength } from './records.ts';
 
 const pieceBytes = 262_144;
 
-export class Kvs implements Prepared, Deferred {
+export class Kvs extends EncodedList {
   readonly #history: History;
   readonly #isKeysOnly: boolean;
   readonly #pace: Pace;
-  /** The number of the message field that contains them. */
-  readonly #number: number;
+  /** The field of the response that contains them. */
+  readonly #field: { id: number };
   #gathered: Elements | undefined;
   #places = Buffer.allocUnsafe(8 * placeLength);
-  length = 0;
-  bytes = 0;
 
-  constructor(history: History, number: number, pace: Pace, isKeysOnly = false) {
+  constructor(history: History, field: { id: number }, pace: Pace, isKeysOnly = false) {
+    super();
     this.#history = history;
-    this.#number = number;
-    this.#gathered = new Elements(number);
+    this.#field = field;
+    this.#gathered = new Elements(field);
     this.#isKeysOnly = isKeysOnly;
     this.#pace = pace;
   }
@@ -56,19 +56,21 @@ export class Kvs implements Prepared, Deferred {
     return elementBytes(entry.length - start);
   }
 
-  write(writer: Writer): void {
-    if (this.#gathered) this.#gathered.write(writer);
-    else writer.defer(this);
+  get isInMemory(): boolean {
+    return this.#gathered !== undefined;
   }
 
-  *pieces(): Generator<Buffer, void, void> {
-    const piece = new Elements(this.#number);
-    let bytes = 0;
+  pieces(): IterableIterator<Buffer, void> {
+    return this.#gathered?.pieces() ?? this.#readAgain();
+  }
+
+  *#readAgain(): Generator<Buffer, void, void> {
+    let piece = new Elements(this.#field);
     for (let at = 0; at < this.length; at++) {
-      bytes += this.#copy(this.#places.subarray(at * placeLength, (at + 1) * placeLength), piece);
-      if (bytes < pieceBytes && at < this.length - 1) continue;
-      yield Buffer.concat(piece.take());
-      bytes = 0;
+      this.#copy(this.#places.subarray(at * placeLength, (at + 1) * placeLength), piece);
+      if (piece.bytes < pieceBytes && at < this.length - 1) continue;
+      yield Buffer.concat([...piece.pieces()]);
+      piece = new Elements(this.#field);
     }
   }
 }

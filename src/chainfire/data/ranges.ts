@@ -1,6 +1,6 @@
 // Reads range requests at a place in the history, in steps: large ranges take many turns of the event loop.
-import type { Draft } from '#chainfire/wire/codec.ts';
-import { KeyValue, kvsNumber, type RangeRequest, type RangeResponse, sortOrders, sortTargets } from '#chainfire/wire/etcd.ts';
+import type { Draft } from '#chainfire/wire/protobuf.ts';
+import { KeyValue, type RangeRequest, RangeResponse, sortOrders, sortTargets } from '#chainfire/wire/etcd.ts';
 import type { Pace, Steps } from '#chainfire/sliced-work.ts';
 import type { Count, History, Page } from './history.ts';
 import { Kvs } from './kvs.ts';
@@ -38,7 +38,7 @@ export function* readRange(history: History, request: RangeRequest, end: Place, 
   const range = keyRange(request.key, request.range_end);
   if (!range) return {};
   if (request.count_only) return { count: yield* countOf(history, range, end) };
-  const kvs = new Kvs(history, kvsNumber, pace, request.keys_only);
+  const kvs = new Kvs(history, RangeResponse.fields.kvs, pace, request.keys_only);
   const isInOrder = request.sort_target === sortTargets.key && request.sort_order !== sortOrders.descend && !isFiltered(request);
   const found = { history, range, end, kvs, pace };
   return { ...(yield* isInOrder ? first(found, request) : chosen(found, request)), kvs };

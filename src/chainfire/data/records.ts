@@ -1,6 +1,6 @@
 // The encoding of keys and versions in the database. Numbers are big-endian, so that they sort.
 import { KeyValue } from '#chainfire/wire/etcd.ts';
-import { type Draft, Writer } from '#chainfire/wire/codec.ts';
+import { type Draft, encoded } from '#chainfire/wire/protobuf.ts';
 
 /** A version's position in the history: one revision may change several keys. */
 export interface Place {
@@ -46,7 +46,6 @@ export const placeLength = 10;
 /** With the depth, which older releases did not write. */
 const lengths = { deletion: placeLength + 6, head: placeLength + 26 } as const;
 const flags = { isDelete: 1, hasJump: 2 } as const;
-const writer = new Writer();
 
 function writePlace(bytes: Buffer, at: number, { revision, sub }: Place): void {
   bytes.writeUIntBE(revision, at, 6);
@@ -108,13 +107,11 @@ export function readHead(bytes: Buffer): Head {
 }
 
 export function entryBytes(isDelete: boolean, { before, jump }: Links, kv: Draft<KeyValue>): Buffer {
-  KeyValue.write(writer, kv);
   const head = Buffer.allocUnsafe(jump ? 1 + 2 * placeLength : 1 + placeLength);
   head[0] = (isDelete ? flags.isDelete : 0) | (jump ? flags.hasJump : 0);
   writePlace(head, 1, before);
   if (jump) writePlace(head, 1 + placeLength, jump);
-  writer.raw(head);
-  return writer.take();
+  return Buffer.concat([head, encoded(KeyValue, kv)]);
 }
 
 const hasJump = (entry: Buffer): boolean => ((entry[0] as number) & flags.hasJump) !== 0;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { Store } from '#chainfire/store.ts';
-import { encoded } from '#chainfire/wire/codec.ts';
+import { encoded } from '#chainfire/wire/protobuf.ts';
 import { DeleteRangeRequest, PutRequest, RangeRequest } from '#chainfire/wire/etcd.ts';
 
 const keys = 3000;

@@ -1,8 +1,8 @@
 // A client of etcd's API for tests, with node's own HTTP/2. It returns every field as the server sent it.
 // Callers must: call `close`.
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
-import type { Draft, Message } from '#chainfire/wire/codec.ts';
-import { encoded } from '#chainfire/wire/codec.ts';
+import type { Draft, Message } from '#chainfire/wire/protobuf.ts';
+import { encoded } from '#chainfire/wire/protobuf.ts';
 
 /** The server's error, with its text unchanged. */
 export interface Status {

@@ -5,7 +5,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { codes } from '#chainfire/errors.ts';
 import { Client, type Conversation, RefusedCall } from './client.ts';
 import type { RunningServer } from './subjects.ts';
-import type { Draft } from '#chainfire/wire/codec.ts';
+import type { Draft } from '#chainfire/wire/protobuf.ts';
 import * as wire from '#chainfire/wire/etcd.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -206,12 +206,12 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       await put('c', '2');
       const time = await timeOf(ID);
       assert.deepEqual([time.keys.map(String).sort(), time.grantedTTL], [[`${base}a`, `${base}b`], 60]);
-      await client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID });
+      await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID });
       const left = await range('', { range_end: bytes(base.replace('/', '0')) });
       assert.deepEqual([left.kvs.length, left.header?.revision], [1, last + 3]);
       assert.deepEqual([(await timeOf(ID)).TTL], [-1]);
       await assert.rejects(
-        client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID }),
+        client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID }),
         refusal(codes.notFound, 'requested lease not found'),
       );
       await assert.rejects(put('a', '1', { lease: ID }), refusal(codes.notFound, 'requested lease not found'));
@@ -223,7 +223,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
 
     test('a keep-alive restores the time of a lease, and answers 0 for an ended lease', async () => {
       const { ID } = await grant(600);
-      const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseId, wire.LeaseKeepAliveResponse);
+      const alive = client.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
       const keep = async (): Promise<[bigint, number]> => {
         alive.send({ ID });
         const answer = await alive.next();
@@ -232,7 +232,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       await waitFor('a second to pass', async () => (await timeOf(ID)).TTL < 599);
       assert.deepEqual(await keep(), [ID, 600]);
       await waitFor('the full time', async () => (await keep(), (await timeOf(ID)).TTL >= 599));
-      await client.call('Lease/LeaseRevoke', wire.LeaseId, wire.Done, { ID });
+      await client.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest, wire.Done, { ID });
       assert.deepEqual(await keep(), [ID, 0]);
       alive.end();
     });
@@ -265,7 +265,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
             done.push({ from, to: performance.now(), revision: header?.revision ?? 0, read: kv?.value.toString() ?? '' });
             continue;
           }
-          const compare = [{ key, target: wire.compareTargets.mod, result: wire.comparisons.equal, mod_revision: seen }];
+          const compare = [{ key, target: wire.compareTargets.mod, result: wire.compareResults.equal, mod_revision: seen }];
           const request = { compare: at % 3 === 1 ? compare : [], success: [{ request_put: { key, value: bytes(text) } }] };
           const { header, succeeded } = await one.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
           if (succeeded) done.push({ from, to: performance.now(), revision: header?.revision ?? 0, wrote: text });
@@ -344,12 +344,12 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
 
     test('grpc.health.v1 reports that the server is serving', async () => {
       const check = (service: string): Promise<{ status: number }> =>
-        client.call('grpc.health.v1.Health/Check', wire.HealthRequest, wire.HealthResponse, { service });
-      assert.equal((await check('')).status, wire.healthStates.serving);
+        client.call('grpc.health.v1.Health/Check', wire.HealthCheckRequest, wire.HealthCheckResponse, { service });
+      assert.equal((await check('')).status, wire.servingStatuses.serving);
       await assert.rejects(check('other'), (thrown) => thrown instanceof RefusedCall && thrown.status.code === codes.notFound);
-      const watch = client.open('grpc.health.v1.Health/Watch', wire.HealthRequest, wire.HealthResponse);
+      const watch = client.open('grpc.health.v1.Health/Watch', wire.HealthCheckRequest, wire.HealthCheckResponse);
       watch.send({ service: '' });
-      assert.equal((await watch.next()).status, wire.healthStates.serving);
+      assert.equal((await watch.next()).status, wire.servingStatuses.serving);
       watch.stream.close();
     });
 

@@ -1,10 +1,11 @@
 // Probes the health of apps over the network.
 // Guarantees: never rejects, always answers within the timeout, and leaves no connection open.
 import type { HookTarget } from '#plan/node/snapshot.ts';
-import { type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';
+import type { IncomingHttpHeaders } from 'node:http';
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
 import { connect } from 'node:net';
 import { contain, type Owner } from '#platform/exceptions.ts';
+import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
@@ -17,6 +18,7 @@ type Answer = { ok: true } | Failure;
 const pass: Answer = { ok: true };
 const fail = (reason: string): Failure => ({ ok: false, reason });
 const unreached = (reason: string): Failure => ({ ok: false, reason, isUnreached: true });
+const late = (timeoutMs: number): Failure => ({ ...fail(`no answer within ${timeoutMs} ms`), timeoutMs });
 /** The engine's proxy accepts every connection, and closes it if the app refuses. Wait this long for that. */
 const proxyTellsWithinMs = 300;
 /** A health answer has only a few bytes. */
@@ -30,10 +32,13 @@ const servingStatus = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 export function createProber(): Prober {
   return {
     probe: async (target) => {
-      const answer = await timed<Answer>(target.timeoutMs, (done) => probes[target.type](target, done));
+      const answer = await probes[target.type](target);
       return answer.ok ? answer : explained(answer, target);
     },
-    call: (target) => timed(target.timeoutMs, (done) => post(target, done)),
+    call: async (target) => {
+      const answer = await requestStatus(target, 'POST', 'photoncloud-agent');
+      return answer.ok && answer.status >= 400 ? fail(`it answered ${answer.status}`) : answer;
+    },
   };
 }
 
@@ -53,16 +58,14 @@ const what = 'probe';
 /** An exception fails the probe. */
 const failing = (done: (answer: Failure) => void): Owner => ({ destroy: (error) => done(fail(error.message)) });
 
-/** Returns the first answer, or a failure after the timeout, and then closes the connection. */
-function timed<A extends { ok: boolean }>(
-  timeoutMs: number,
-  begin: (done: (answer: A | Failure) => void) => () => void,
-): Promise<A | Failure> {
+/** Returns the first answer, or a failure after the timeout. `begin` returns a function that closes its connection. */
+function timed(target: ProbeTarget, begin: (target: ProbeTarget, done: (answer: Answer) => void) => () => void): Promise<Answer> {
+  const { timeoutMs } = target;
   return new Promise((resolve) => {
     let close: (() => void) | undefined;
-    const giveUp = systemClock.deadline(timeoutMs, () => done({ ...fail(`no answer within ${timeoutMs} ms`), timeoutMs }));
+    const giveUp = systemClock.deadline(timeoutMs, () => done(late(timeoutMs)));
     let over = false;
-    const done = (answer: A | Failure): void => {
+    const done = (answer: Answer): void => {
       if (over) return;
       over = true;
       giveUp();
@@ -70,7 +73,7 @@ function timed<A extends { ok: boolean }>(
       resolve(answer);
     };
     try {
-      close = begin(done);
+      close = begin(target, done);
       if (over) close();
     } catch (error) {
       done(fail((error as Error).message));
@@ -78,51 +81,40 @@ function timed<A extends { ok: boolean }>(
   });
 }
 
-/** Only the status matters; the body is not read. */
-function post({ addr, port, path }: HookTarget, done: (answer: { ok: true; status: number } | Failure) => void): () => void {
-  const host = addr.includes(':') ? `[${addr}]` : addr;
-  const headers = { host: `${host}:${port}`, 'user-agent': 'photoncloud-agent', connection: 'close', 'content-length': 0 };
-  const outgoing = httpRequest({ host: addr, port, path, method: 'POST', agent: false, headers });
-  const answered = (response: IncomingMessage): void => {
-    const status = response.statusCode ?? 0;
-    response.on('error', () => undefined);
-    done(status < 400 ? { ok: true, status } : fail(`it answered ${status}`));
-  };
-  outgoing.on('response', contain(what, failing(done), answered));
-  outgoing.on('error', (error) => done(failureOf(error)));
-  outgoing.end();
-  return () => outgoing.destroy();
+/** Only the status matters: redirects are not followed, and the body is not read. */
+async function requestStatus(
+  { addr, port, path, timeoutMs }: HookTarget,
+  method: 'GET' | 'POST',
+  userAgent: string,
+): Promise<{ ok: true; status: number } | Failure> {
+  const headers = { host: `${addr.includes(':') ? `[${addr}]` : addr}:${port}`, 'user-agent': userAgent, connection: 'close' };
+  try {
+    const { response } = await openResponse({ host: addr, port, path, method, headers }, timeoutMs);
+    response.destroy();
+    return { ok: true, status: response.statusCode ?? 0 };
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ETIMEDOUT' ? late(timeoutMs) : failureOf(error as Error);
+  }
 }
 
-/** Each function starts a probe and returns a function that closes its connection. */
-const probes: Record<ProbeTarget['type'], (target: ProbeTarget, done: (answer: Answer) => void) => () => void> = {
-  tcp: (target, done) => (target.container === 'published' ? staysOpen(target, done) : accepts(target, done)),
-
-  /** Only the status matters: redirects are not followed, and the body is not read. */
-  http: ({ addr, port, path }, done) => {
-    const host = addr.includes(':') ? `[${addr}]` : addr;
-    const headers = { host: `${host}:${port}`, 'user-agent': 'photoncloud-probe', connection: 'close' };
-    const outgoing = httpRequest({ host: addr, port, path, method: 'GET', agent: false, headers });
-    const answered = (response: IncomingMessage): void => {
-      const status = response.statusCode ?? 0;
-      response.on('error', () => undefined);
-      done(status >= 200 && status < 400 ? pass : fail(`GET ${path} answered ${status}`));
-    };
-    outgoing.on('response', contain(what, failing(done), answered));
-    outgoing.on('error', (error) => done(failureOf(error)));
-    outgoing.end();
-    return () => outgoing.destroy();
+const probes: Record<ProbeTarget['type'], (target: ProbeTarget) => Promise<Answer>> = {
+  tcp: (target) => timed(target, target.container === 'published' ? staysOpen : accepts),
+  http: async (target) => {
+    const answer = await requestStatus(target, 'GET', 'photoncloud-probe');
+    if (!answer.ok) return answer;
+    return answer.status >= 200 && answer.status < 400 ? pass : fail(`GET ${target.path} answered ${answer.status}`);
   },
-
-  grpc: ({ addr, port, path }, done) => {
-    const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`);
-    session.on('error', (error) => done(failureOf(error)));
-    session.on('close', () => done(closed));
-    // The default path means the whole server.
-    checkHealth(session, path === '/' ? '' : path, done);
-    return () => session.destroy();
-  },
+  grpc: (target) => timed(target, servesGrpc),
 };
+
+function servesGrpc({ addr, port, path }: ProbeTarget, done: (answer: Answer) => void): () => void {
+  const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`);
+  session.on('error', (error) => done(failureOf(error)));
+  session.on('close', () => done(closed));
+  // The default path means the whole server.
+  checkHealth(session, path === '/' ? '' : path, done);
+  return () => session.destroy();
+}
 
 function accepts({ addr, port }: ProbeTarget, done: (answer: Answer) => void): () => void {
   const socket = connect({ host: addr, port });

@@ -1,11 +1,11 @@
 // Requests to the API of an agent.
 // Guarantees: sends nothing to a server without the node's own certificate. Checks everything that it receives, and limits its size: a
 // compromised node can send anything.
-import { type IncomingMessage, type OutgoingHttpHeaders, request as httpRequest } from 'node:http';
-import type { Duplex } from 'node:stream';
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { endSilent } from '#platform/net/end-silent.ts';
+import { type OpenResponse, openResponse, readBody } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -70,17 +70,12 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z0-9-]{1,100}$/.test(value);
 }
 
-/** An answer with the status 101 has the socket, which then speaks the new protocol. */
-export interface Upgrade {
-  response: IncomingMessage;
-  socket?: Duplex;
-}
-
 /** The response to a request with these headers, whatever its status. Throws `api_unreachable`. */
-export async function requestUpgrade(request: AgentRequest, headers: OutgoingHttpHeaders): Promise<Upgrade> {
-  const { own, server, signal, answerMs: limitMs } = request;
+export async function requestUpgrade(request: AgentRequest, headers: OutgoingHttpHeaders): Promise<OpenResponse> {
+  const { method, own, path, server, signal, answerMs: limitMs = answerMs } = request;
   try {
-    return await ask(await openSocket(server, own, signal, limitMs), request, headers);
+    const socket = await openSocket(server, own, signal, limitMs);
+    return await openResponse({ createConnection: () => socket, method, path, headers: { ...headers, host: 'agent' }, signal }, limitMs);
   } catch (error) {
     throw unreachable(server, addressOf(server), error);
   }
@@ -198,52 +193,12 @@ function openSocket(
   });
 }
 
-function ask(
-  socket: TLSSocket,
-  { answerMs: limitMs = answerMs, method, path, signal }: Pick<AgentRequest, 'answerMs' | 'method' | 'path' | 'signal'>,
-  headers: OutgoingHttpHeaders,
-): Promise<Upgrade> {
-  return new Promise((resolve, reject) => {
-    const request = httpRequest({
-      createConnection: () => socket,
-      ...(method && { method }),
-      path,
-      headers: { ...headers, host: 'agent' },
-      signal,
-    });
-    const inTime = systemClock.deadline(limitMs, () => request.destroy(timeoutError(limitMs)));
-    request.on('error', reject);
-    request.on('response', (response) => {
-      inTime();
-      resolve({ response });
-    });
-    request.on('upgrade', (response, upgraded, head) => {
-      inTime();
-      if (headers['upgrade'] === undefined) {
-        upgraded.destroy();
-        return reject(new Error('it changed the protocol without a request'));
-      }
-      if (head.length > 0) upgraded.unshift(head);
-      resolve({ response, socket: upgraded });
-    });
-    request.end();
-  });
-}
-
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
 async function refusalOf(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
-  const inTime = systemClock.deadline(limitMs, () => response.destroy());
-  let text = '';
-  let problem: unknown;
-  try {
-    for await (const part of response.setEncoding('utf8')) if ((text += part as string).length > longestItem) break;
-    problem = (JSON.parse(text) as { message?: unknown }).message;
-  } catch {
-    // The status is enough.
-  } finally {
-    inTime();
-  }
+  // Without a readable reason, the status is enough.
+  const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
+  const problem = fieldsOf(text)[0]?.['message'];
   const status = response.statusCode ?? 0;
   const reason = typeof problem === 'string' ? plainText(problem.slice(0, 500)) : 'it gave no reason';
   return new PhotonError(codes[status as keyof typeof codes] ?? 'api_unreachable', `${server.name} answered ${status}: ${reason}`, {

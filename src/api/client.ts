@@ -1,8 +1,8 @@
 // One request to a controller's API over HTTPS.
 // Guarantees: trusts only servers whose certificate comes from the given roots and names the host; time and size of a response are limited;
 // a missing response is `api_unreachable` with advice; errors never contain what was sent.
-import { request as httpsRequest } from 'node:https';
-import { endAfter } from '#platform/time/deadline.ts';
+import { urlToHttpOptions } from 'node:url';
+import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import { PhotonError } from '#model/errors.ts';
 
 const maxAnswerBytes = 65_536;
@@ -26,9 +26,20 @@ export interface ApiAnswer {
 }
 
 /** Rejects with `api_unreachable` if no complete response arrives. */
-export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
+export async function callApi(api: string, { method, path, roots, own, body, timeoutMs = 15_000 }: ApiCall): Promise<ApiAnswer> {
   try {
-    return await exchange(new URL(call.path, api), call);
+    const url = new URL(path, api);
+    if (url.protocol !== 'https:') throw new Error('the address must begin with https://');
+    const request: HttpRequest = {
+      ...urlToHttpOptions(url),
+      method,
+      ca: roots,
+      ...(own && { cert: own.certPem, key: own.keyPem }),
+      minVersion: 'TLSv1.3',
+      headers: body ? { 'content-type': 'application/json' } : {},
+    };
+    const { status, text } = await exchange(request, { timeoutMs, largestAnswer: maxAnswerBytes }, body && JSON.stringify(body));
+    return { status, fields: fieldsOf(text) };
   } catch (error) {
     throw unreachable(api, error);
   }
@@ -37,34 +48,6 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
 /** Turns a connection error into a message with advice. */
 export function unreachable(api: string, error: unknown): PhotonError {
   return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, ...adviceOn(error) });
-}
-
-function exchange(url: URL, { method, roots, own, body, timeoutMs = 15_000 }: ApiCall): Promise<ApiAnswer> {
-  return new Promise((resolve, reject) => {
-    const text = body && JSON.stringify(body);
-    const request = httpsRequest(url, {
-      method,
-      agent: false,
-      ca: roots,
-      ...(own && { cert: own.certPem, key: own.keyPem }),
-      minVersion: 'TLSv1.3',
-      headers: text === undefined ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) },
-    });
-    endAfter(timeoutMs, request);
-    request.on('error', reject);
-    request.on('response', (response) => {
-      const chunks: Buffer[] = [];
-      let bytes = 0;
-      response.on('data', (chunk: Buffer) => {
-        bytes += chunk.length;
-        if (bytes > maxAnswerBytes) request.destroy(new Error(`the response is larger than ${maxAnswerBytes} bytes`));
-        else chunks.push(chunk);
-      });
-      response.on('error', reject);
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, fields: fieldsOf(Buffer.concat(chunks).toString('utf8')) }));
-    });
-    request.end(text);
-  });
 }
 
 /** Without a JSON object, only the status counts. */

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { Agent } from 'node:https';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
-import { patienceMs } from '#e2e/harness/scratch.ts';
-import { exchange } from './http-request.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { exchange, type HttpRequest, openResponse } from './http-request.ts';
 
 test('returns a whole response, or the reason: no response, a slow one, or one over the limit', async () => {
   let answer: RequestListener = (_, response) => response.writeHead(201).end('hello');
@@ -29,4 +30,23 @@ test('returns a whole response, or the reason: no response, a slow one, or one o
     server.closeAllConnections();
     server.close();
   }
+});
+
+test('the deadline covers a name lookup, a TLS handshake and a proxy that never answer, and closes the connection', async (context) => {
+  const closed: Promise<unknown>[] = [];
+  const silent = createTcpServer((socket) =>
+    closed.push(new Promise((resolve) => socket.on('error', resolve).on('end', resolve).resume())),
+  );
+  await once(silent.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => silent.close());
+  const { port } = silent.address() as AddressInfo;
+  const requests: HttpRequest[] = [
+    { host: 'example.test', lookup: () => undefined },
+    { protocol: 'https:', host: '127.0.0.1', port },
+    { protocol: 'https:', host: 'example.test', agent: new Agent({ proxyEnv: { HTTPS_PROXY: `http://127.0.0.1:${port}` } }) },
+  ];
+  const asked = requests.flatMap((request) => [exchange(request, { timeoutMs: 200, largestAnswer: 1000 }), openResponse(request, 200)]);
+  await Promise.all(asked.map((one) => assert.rejects(one, { code: 'ETIMEDOUT' })));
+  await waitFor('all connections', () => closed.length === 4);
+  await Promise.all(closed);
 });

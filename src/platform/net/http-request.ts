@@ -1,42 +1,100 @@
-// One request to an admin API or a registry, with its whole response.
-// Guarantees: ends by its deadline; fails if the response exceeds its limit; keeps no connection open.
-import { type IncomingHttpHeaders, request as httpRequest } from 'node:http';
+// The HTTP/1.1 client of all programs. Only src/client, the library for apps, and Docker's own library make requests without it.
+// Guarantees: each function ends by its deadline, which includes name lookup, connecting, a proxy's tunnel and the TLS handshake; a response
+// over its limit fails; a failure closes the connection, and no connection is reused.
+import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
+import type { Duplex } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
-import { endAfter } from '#platform/time/deadline.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { timeoutError } from '#platform/time/deadline.ts';
 
+/** Node's options, those for TLS included. TLS is used if `protocol` is `https:`. */
+export type HttpRequest = RequestOptions & Pick<ConnectionOptions, 'secureContext'>;
+
+/** A whole response, with its body decoded as UTF-8. */
 export interface Answer {
   status: number;
   headers: IncomingHttpHeaders;
   text: string;
 }
 
+/** The limits of one request. */
 export interface Bounds {
   timeoutMs: number;
-  /** In characters. */
+  /** In bytes. */
   largestAnswer: number;
 }
 
-/** Uses TLS if `protocol` is `https:`. Rejects with node's own error if the connection fails. */
-export function exchange(
-  options: RequestOptions & Pick<ConnectionOptions, 'secureContext'>,
-  { timeoutMs, largestAnswer }: Bounds,
-  body?: string,
-): Promise<Answer> {
+/** A response whose body is not read yet. With the status 101 it has the socket, which then speaks the new protocol. */
+export interface OpenResponse {
+  response: IncomingMessage;
+  socket?: Duplex;
+}
+
+/** Sends a request and reads the whole response, whatever its status. Rejects with Node's own error, or with the code `ETIMEDOUT`. */
+export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer }: Bounds, body?: string): Promise<Answer> {
+  const request = send(options, timeoutMs, body);
+  const answer = headOf(request).then(async ({ response }) => ({
+    status: response.statusCode ?? 0,
+    headers: response.headers,
+    text: await textOf(response, largestAnswer),
+  }));
+  return within(timeoutMs, request, answer);
+}
+
+/** For streams, upgrades and probes: the deadline ends with the head. Rejects as `exchange`. Callers must read or destroy the response. */
+export async function openResponse(options: HttpRequest, timeoutMs: number): Promise<OpenResponse> {
+  const request = send(options, timeoutMs);
+  return within(timeoutMs, request, headOf(request));
+}
+
+/** The body of a response from `openResponse`. Rejects as `exchange`. */
+export function readBody(response: IncomingMessage, { timeoutMs, largestAnswer }: Bounds): Promise<string> {
+  return within(timeoutMs, response, textOf(response, largestAnswer));
+}
+
+function send(options: HttpRequest, timeoutMs: number, body?: string): ClientRequest {
+  const request = options.protocol === 'https:' ? httpsRequest : httpRequest;
+  // Node ignores `createConnection` if there is an agent, and `false` creates one.
+  const fresh = options.createConnection ? {} : { agent: false };
+  // `destroy` does not reach a connection to a proxy that has not granted the tunnel. Only this option closes it.
+  const tunnel = options.agent ? { timeout: timeoutMs + 1000 } : {};
+  return request({ ...fresh, ...tunnel, ...options }).end(body);
+}
+
+function headOf(request: ClientRequest): Promise<OpenResponse> {
   return new Promise((resolve, reject) => {
-    const request = options.protocol === 'https:' ? httpsRequest : httpRequest;
-    const call = request({ agent: false, ...options }, (response) => {
-      let text = '';
-      response.setEncoding('utf8');
-      response.on('data', (part: string) => {
-        text += part;
-        if (text.length > largestAnswer) response.destroy(new Error('the response is too long'));
-      });
-      response.on('error', reject);
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, text }));
+    request.on('error', reject);
+    request.on('response', (response) => resolve({ response }));
+    request.on('upgrade', (response, socket, first) => {
+      if (!request.hasHeader('upgrade')) {
+        socket.destroy();
+        return reject(new Error('it changed the protocol without a request'));
+      }
+      if (first.length > 0) socket.unshift(first);
+      resolve({ response, socket });
     });
-    endAfter(timeoutMs, call);
-    call.on('error', reject);
-    call.end(body);
+  });
+}
+
+async function textOf(response: IncomingMessage, maxBytes: number): Promise<string> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) throw new Error('the response is too long');
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString('utf8');
+}
+
+/** Does not wait for the error of the destroyed request: Node emits none while the request has no socket. */
+function within<T>(timeoutMs: number, connection: { destroy(): unknown }, result: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const cancel = systemClock.deadline(timeoutMs, () => {
+      reject(timeoutError(timeoutMs));
+      connection.destroy();
+    });
+    result.finally(cancel).then(resolve, reject);
   });
 }

@@ -1,7 +1,6 @@
 // Reads how this machine runs its container engine and its agent, for doctor. Changes nothing.
 import { execFile } from 'node:child_process';
 import { readdir, readFile, readlink, statfs } from 'node:fs/promises';
-import { get } from 'node:http';
 import { relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { isLoopback } from '#model/address.ts';
@@ -9,6 +8,7 @@ import { PhotonError } from '#model/errors.ts';
 import { migrateFile } from '#model/node-files.ts';
 import type { MachineFacts } from '#plan/doctor/facts.ts';
 import { missingLimits } from '#plan/shared/engine-limits.ts';
+import { exchange } from '#platform/net/http-request.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { listensAt } from '#platform/system/procfs.ts';
 import { known } from '#ops/doctor/known.ts';
@@ -53,27 +53,15 @@ async function dockerdAt(socketPath: string): Promise<{ version: string; liveRes
   return { version: found, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
 }
 
-function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {
-  return new Promise((resolve, reject) => {
-    const failed = (cause: Error): void =>
-      reject(new PhotonError('engine_unreachable', `could not ask the engine: ${cause.message}`, { where: socketPath, cause }));
-    const request = get({ socketPath, path, timeout: answerMs }, (answer) => {
-      let text = '';
-      answer.setEncoding('utf8').on('data', (part: string) => (text += part));
-      answer.once('error', failed);
-      answer.once('end', () => {
-        // Such as from a proxy of the socket, which may refuse a part of the API.
-        if (answer.statusCode !== 200) return failed(new Error(`GET ${path} was answered with status ${answer.statusCode}`));
-        try {
-          resolve(JSON.parse(text) as Record<string, unknown>);
-        } catch (cause) {
-          failed(cause as Error);
-        }
-      });
-    });
-    request.once('timeout', () => request.destroy(new Error(`timed out after ${answerMs / 1000} s`)));
-    request.once('error', failed);
-  });
+async function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {
+  try {
+    const { status, text } = await exchange({ socketPath, path }, { timeoutMs: answerMs, largestAnswer: 4_000_000 });
+    // Such as from a proxy of the socket, which may refuse a part of the API.
+    if (status !== 200) throw new Error(`GET ${path} was answered with status ${status}`);
+    return JSON.parse(text) as Record<string, unknown>;
+  } catch (cause) {
+    throw new PhotonError('engine_unreachable', `could not ask the engine: ${(cause as Error).message}`, { where: socketPath, cause });
+  }
 }
 
 /** The systemd unit that runs the agent; undefined if systemd does not run it. */

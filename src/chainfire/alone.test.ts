@@ -142,7 +142,7 @@ test('during a long list other requests are answered, and the list shows one rev
     await own.call('KV/Compact', wire.CompactionRequest, wire.Done, { revision: header?.revision ?? 0 });
     long.stream.resume();
     const { kvs, count } = await answer;
-    const values = kvs.map((kv) => wire.KeyValue.decode(kv).value.toString('latin1', 0, 6));
+    const values = kvs.map((kv) => wire.KeyValue.decode(kv).value.toString('latin1', 0, 8));
     assert.deepEqual([count, values.length, new Set(values)], [10_000, 10_000, new Set(['previous'])]);
     assert.equal(began[0], 'short');
   } finally {

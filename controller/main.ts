@@ -37,7 +37,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const { cluster } = settings;
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
   const authorities = await openConfiguredCa(settings, log);
-  const { store, endpoints, users } = await openOwnStore(cluster, {
+  const { store, endpoints, users } = openOwnStore(cluster, {
     authorities,
     directory: settings.state_dir ?? settings.api?.ca_dir,
     log,

@@ -11,7 +11,7 @@ test('a controller configured with http uses TLS, and names https endpoints to a
   const directory = await mkdtemp(join(tmpdir(), 'photoncloud-controller-'));
   const endpoints = async (): Promise<readonly string[]> => {
     const cluster = { cluster_id: 'demo', endpoints: ['http://127.0.0.1:1'] };
-    const opened = await openOwnStore(cluster, { authorities: undefined, directory, log: new TestLog() });
+    const opened = openOwnStore(cluster, { authorities: undefined, directory, log: new TestLog() });
     await opened.users.close();
     await opened.store.close();
     return opened.endpoints();

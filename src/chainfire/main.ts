@@ -30,7 +30,7 @@ await runMain({
             unhealthy: () => undefined,
             unready: () => unreadyFor(server),
           });
-    if (exposed !== undefined) log.warn({ url: exposed }, `${exposure}. To secure it: photoncloud-ctl store secure`);
+    if (exposed !== undefined) log.warn({ url: exposed }, exposure);
     log.info({ url: server.url, revision: server.store.revision }, 'serving');
     await Promise.race([lost.promise, new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))]);
     await server.close();

@@ -137,7 +137,7 @@ test('a damaged file, or one of a newer format, is refused and not changed', asy
   (await answering(url)).close();
 });
 
-test('beyond loopback, only an existing store without certificates starts without TLS, unless --insecure accepts the risk', () => {
+test('beyond loopback, a store starts without TLS only if --insecure accepts the risk', () => {
   const url = 'http://0.0.0.0:2379';
   const own = join(scratch.dir, 'exposed');
   const start = (...more: string[]) => readSettings(['--data-dir', own, '--listen-client-url', url, ...more])?.exposed;
@@ -147,8 +147,6 @@ test('beyond loopback, only an existing store without certificates starts withou
   assert.equal(start('--same-user'), undefined);
   mkdirSync(own);
   copyFileSync(file(dir), file(own));
-  assert.equal(start(), url);
-  mkdirSync(join(own, 'tls'));
   assert.throws(() => start(), refusal);
 });
 

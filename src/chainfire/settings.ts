@@ -9,7 +9,6 @@ import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/errors.ts';
 import { exposedEndpoint, exposure, storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { type ClientLimits, defaultLimits } from './clients.ts';
-import { fileName } from './data/database.ts';
 import type { Address, TlsFiles } from './server.ts';
 import type { StoreOptions } from './store.ts';
 
@@ -90,7 +89,7 @@ function settingsOf(flags: Flags): Settings {
     throw wrong('--listen-client-url', flags.listenClientUrl, 'http for all URLs, or https for all');
   const keep = readKeep(flags.autoCompaction);
   const exposed = flags.sameUser ? undefined : exposedEndpoint(given);
-  if (exposed !== undefined && !flags.insecure) refuseExposed(flags.dataDir, exposed);
+  if (exposed !== undefined && !flags.insecure) refuseExposed(exposed);
   const tls = readTls(isSecure ? withOwnFiles(flags) : flags, isSecure);
   return {
     dir: flags.dataDir,
@@ -125,9 +124,7 @@ function readUrl(text: string): { listen: Address; isSecure: boolean } {
   return { listen: parseListen(address), isSecure: scheme === 'https' };
 }
 
-/** Data of earlier versions is still served without TLS: a cluster must survive the upgrade of its store. */
-function refuseExposed(dir: string, exposed: string): void {
-  if (existsSync(join(dir, fileName)) && !existsSync(join(dir, storeFilesDir))) return;
+function refuseExposed(exposed: string): never {
   throw new PhotonError('invalid_argument', exposure, {
     where: `--listen-client-url ${exposed}`,
     expected: 'https',

@@ -39,12 +39,6 @@ function inDirectory(directory: string, settings: FileSettings): FileSettings {
   return { ...settings, ...Object.fromEntries(found) };
 }
 
-/** A shell may still name the http endpoint of a store that is now secured: uses https if the configuration file has that endpoint. */
-function asSecured(endpoint: string, inFile: readonly string[] = []): string {
-  const secured = endpoint.replace(/^http:/, 'https:');
-  return inFile.includes(secured) ? secured : endpoint;
-}
-
 /**
  * Settings in the order flag, environment, file, default. Throws `invalid_config` with the source of the wrong value. `own`: the store of
  * this machine's agent, used if no other store is named.
@@ -55,7 +49,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
     file === undefined ? {} : inDirectory(dirname(file), ((await readConfig(file, validate)) as { cluster: FileSettings }).cluster);
   const endpoints = flags.endpoints ?? env['PHOTONCLOUD_ENDPOINTS'];
   const given = {
-    endpoints: endpoints?.split(',').map((part) => asSecured(part.trim().replace(/\/$/, ''), fromFile.endpoints)),
+    endpoints: endpoints?.split(',').map((part) => part.trim().replace(/\/$/, '')),
     cluster_id: flags.cluster ?? env['PHOTONCLOUD_CLUSTER'],
     ca_file: flags.caFile ?? env['PHOTONCLOUD_CA_FILE'],
     cert_file: flags.certFile ?? env['PHOTONCLOUD_CERT_FILE'],

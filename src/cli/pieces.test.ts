@@ -141,9 +141,6 @@ test('settings come from flag, environment, file and default, in this order', as
   assert.deepEqual((await resolveSettings({}, both)).endpoints, ['http://a:1', 'http://b:2']);
   assert.equal(clusterOf(await resolveSettings({ cluster: 'from-flag' }, both)), 'from-flag');
   assert.equal(clusterOf(await resolveSettings({}, both)), 'from-env');
-  const secured = join(dir, 'secured.toml');
-  writeFileSync(secured, '[cluster]\nendpoints = ["https://a:1"]\nca_file = "ca.crt"\n');
-  assert.deepEqual((await resolveSettings({ config: secured }, both)).endpoints, ['https://a:1', 'http://b:2']);
   const empty = join(dir, 'empty.toml');
   writeFileSync(empty, '');
   const bare = await resolveSettings({ config: empty, timeout: '3s' }, { HOME: dir });

@@ -1,11 +1,11 @@
-// Tests how an operator secures a running store: one command, new flags for etcd, then the same command again.
+// Tests how an operator secures a running store: one command with https, new flags for etcd, then the same command again.
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { run } from '#e2e/harness/cluster.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
+import { type RunningEtcd, startEtcd, startStore } from '#e2e/harness/servers/etcd.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
@@ -41,7 +41,18 @@ describe('store secure', () => {
   }
   const ca = (): string[] => ['--ca-dir', join(dir, 'ca')];
   const secure = (...more: string[]) =>
-    ctl('store', 'secure', ...ca(), '--out', join(dir, 'tls'), '--member-dir', join(dir, 'tls/127.0.0.1'), ...more);
+    ctl(
+      '--endpoints',
+      etcd.endpoints.join().replace('http:', 'https:'),
+      'store',
+      'secure',
+      ...ca(),
+      '--out',
+      join(dir, 'tls'),
+      '--member-dir',
+      join(dir, 'tls/127.0.0.1'),
+      ...more,
+    );
   async function ok(call: Promise<Output>): Promise<string> {
     const { code, out, err } = await call;
     assert.equal(code, 0, `${err}${out}`);
@@ -51,6 +62,9 @@ describe('store secure', () => {
   test('a plaintext store gets TLS, then access control', async () => {
     await ok(ctl('init', '--environment', 'test', ...ca()));
     await etcd.etcdctl('user', 'add', 'friend', '--no-password');
+    const plain = await ctl('store', 'secure', ...ca());
+    assert.match(plain.err, /needs a store with TLS.*--endpoints https:\S+ store secure/);
+    assert.equal(plain.code, 2);
     assert.match(await ok(secure('--dry-run')), /does not use TLS yet/);
     assert.equal(existsSync(join(dir, 'tls')), false);
     const { members } = JSON.parse(await ok(secure('-o', 'json'))) as { members: [{ files: string; flags: string[] }] };
@@ -213,19 +227,21 @@ test('a configuration in any notation keeps all settings except the credentials'
 });
 
 test('the embedded store is reported as such', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'photoncloud-secure-'));
-  const server = await startChainfire();
+  const certificates = new StoreCertificates('demo');
+  const { dir } = certificates;
+  const server = await startStore({ tls: { ...certificates.tls(), clientCertificates: false } }, 'chainfire');
   try {
-    const all = ['--endpoints', server.url, '--cluster', 'demo'];
-    const ca = ['--ca-dir', join(dir, 'ca')];
-    const init = runHere([...all, 'init', '--environment', 'test', ...ca], { env: { HOME: dir } });
-    assert.equal(await init.ended, 0, init.printed.err);
-    const { printed, ended } = runHere([...all, 'store', 'secure', ...ca, '--dry-run'], { env: { HOME: dir } });
+    await saveAuthorities(join(dir, 'ca'), certificates.authorities);
+    const all = ['--endpoints', server.endpoints.join(), '--cluster', 'demo', 'store', 'secure', '--ca-dir', join(dir, 'ca')];
+    const { printed, ended } = runHere([...all, '--dry-run'], { env: { HOME: dir } });
     assert.equal(await ended, 0, printed.err);
-    assert.match(printed.out, /^photoncloud-chainfire at https:\S+ does not use TLS yet\n.* to tls in its --data-dir on/);
+    assert.match(
+      printed.out,
+      /^photoncloud-chainfire at https:\S+ accepts clients without a certificate.*\n.* to tls in its --data-dir on/,
+    );
   } finally {
     await server.stop();
-    rmSync(dir, { recursive: true });
+    certificates.close();
   }
 });
 

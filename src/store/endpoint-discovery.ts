@@ -1,4 +1,4 @@
-// Finds the store's endpoints: as configured, until a controller reports that the store has moved, for example from http to https.
+// Finds the store's endpoints: as configured, until a controller reports that the store has moved.
 // Guarantees: asks only while the store does not answer or refuses, and never after close; the next calls use new endpoints. No answer
 // leads from https to http.
 import type { Clock, Log, Random } from '#platform/ports.ts';

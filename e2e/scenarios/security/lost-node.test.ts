@@ -21,6 +21,7 @@ import { isHermetic } from '#e2e/harness/real-parts.ts';
 import { key } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, type Instance, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
+import { secureStore } from './securing.ts';
 import { callWith, denied, held, rootsOf, securedEndpoints, storeAs } from './stolen.ts';
 
 const app = `require('node:http').createServer((req, res) => res.end('ok')).listen(process.env.PORT, process.env.HOST ?? '127.0.0.1')`;
@@ -64,7 +65,8 @@ before(async () => {
   db = first(await readyInstances(cluster, 'db', 1));
   own = first(await readyInstances(cluster, 'own', 1));
   web = first((await readyInstances(cluster, 'web', 2)).filter(({ node_id: node }) => node === lost.nodeId));
-  await secureStore();
+  await secureStore(cluster);
+  asOperator = openAsOperator();
   await takeOver();
 });
 
@@ -73,18 +75,10 @@ after(async () => {
   await cluster?.stop();
 });
 
-async function secureStore(): Promise<void> {
-  const out = join(cluster.dir, 'store-tls');
-  const args = ['store', 'secure', '--ca-dir', `${cluster.dir}/ca`, '--out', out, '--member-dir', `${out}/127.0.0.1`];
-  const { members } = await cluster.ctlJson<{ members: { flags: string[] }[] }>(args);
-  await cluster.etcd.restart(first(members).flags);
-  const { secured, wrong } = await cluster.ctlJson<{ secured: boolean; wrong: string[] }>(args);
-  assert.deepEqual([secured, wrong], [true, []]);
+function openAsOperator(): Store {
   const file = (ending: string): string => join(cluster.dir, cluster.clusterId + ending);
   const files = { caFile: file('-ca.crt'), certFile: file('.crt'), keyFile: file('.key') };
-  asOperator = openEtcd({ endpoints: securedEndpoints(cluster), ...files });
-  for (const { program } of [...cluster.controllers, ...cluster.agents])
-    await eventually(cluster, `${program.name} to find the store`, () => program.log().includes('the store has moved'));
+  return openEtcd({ endpoints: securedEndpoints(cluster), ...files });
 }
 
 /** Ends the agent of node-2, and keeps the node alive in its place. */

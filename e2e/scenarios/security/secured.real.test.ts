@@ -1,4 +1,4 @@
-// Secures the plaintext store of a cluster during calls: every program must switch to TLS by itself, no call may fail.
+// Secures the plaintext store of a cluster during calls: agents and sidecars must follow the controllers to TLS, no call may fail.
 // With their permissions the programs must still be able to deploy a service. lost-node.test.ts shows what the permissions forbid.
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -24,6 +24,7 @@ import {
   rollOut,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
+import { runSecure, secureStore } from './securing.ts';
 import { storeAs } from './stolen.ts';
 
 /** Answers requests, or forwards them through the mesh. */
@@ -72,11 +73,6 @@ before(async () => {
 
 after(() => cluster?.stop());
 
-async function secure(...more: string[]): Promise<{ secured: boolean; members: { lacks: string[]; flags: string[] }[]; wrong: string[] }> {
-  const out = join(cluster.dir, 'etcd-tls');
-  return cluster.ctlJson(['store', 'secure', '--ca-dir', `${cluster.dir}/ca`, '--out', out, '--member-dir', `${out}/127.0.0.1`, ...more]);
-}
-
 const programs = (): Program[] => [...cluster.controllers, ...cluster.agents].map(({ program }) => program);
 
 /** Messages of controllers, agents and sidecars about missing permissions, since a time. */
@@ -91,13 +87,7 @@ function denials(since: string): string[] {
 
 test('no call fails while the store gets TLS and access control, and all programs reconnect and continue', async () => {
   const calls = steadyCalls(address, 'front');
-  const { members } = await secure();
-  await cluster.etcd.restart(first(members).flags);
-  const { secured, wrong } = await secure();
-  assert.deepEqual([secured, wrong], [true, []]);
-
-  for (const program of programs())
-    await eventually(cluster, `${program.name} to find the store`, () => program.log().includes('the store has moved'));
+  await secureStore(cluster);
   // A new revision needs a plan, assignments, a certificate, reports and discovery.
   const update = async (version: string): Promise<void> => {
     await rollOut(cluster, { name: 'back', ...on('a', { VERSION: version }) });
@@ -138,18 +128,18 @@ test('a CA rotation waits until etcd trusts the new CA, reports what to do, and 
   const waitsFor = (code: string) => async () => (await status()).rotation?.waits.some(({ reason }) => reason === code);
   const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`]);
   await eventually(cluster, 'the rotation to wait for etcd', waitsFor('ca_store_distrusts'));
-  const { members } = await secure();
+  const { members } = await runSecure(cluster);
   assert.match(first(first(members).lacks), new RegExp(`does not accept certificates of the CA ${next}`));
   await cluster.etcd.restart(first(members).flags);
   await eventually(cluster, 'the next CA to sign', async () => (await status()).signing === next);
   await eventually(cluster, 'the rotation to wait for the certificate of etcd', waitsFor('ca_store_outdated'));
   // etcd reads these files for each handshake, so it needs no restart.
-  await secure();
+  await runSecure(cluster);
   await eventually(cluster, 'the rotation to be over', async () => (await status()).rotation === undefined, patienceMs + 2000 * leafS);
-  const { members: last } = await secure();
+  const { members: last } = await runSecure(cluster);
   assert.match(first(first(last).lacks), /still accepts certificates of the CA .*, which is no longer trusted/);
   await cluster.etcd.restart(first(last).flags);
-  assert.equal((await secure()).secured, true);
+  assert.equal((await runSecure(cluster)).secured, true);
   await calls.stop();
   assert.deepEqual(failures(calls.samples, 200), []);
 });

@@ -23,21 +23,21 @@ export interface Administrator {
 
 /**
  * Runs `act` with full access, then closes the connections. Throws `store_denied` if authentication is on and the available credentials may
- * not manage users.
+ * not manage users, and `invalid_argument` for an http endpoint.
  */
 export async function asAdministrator<T>(context: Context, source: CaSource, act: (one: Administrator) => Promise<T>): Promise<T> {
+  refusePlaintext(context.endpoints);
   const storeCa = await StoreCa.open(source, context.clusterId, context.clock.now());
   const { caFile } = context.connection;
   const named = caFile === undefined ? undefined : await readFile(caFile, 'utf8');
   const foreignCa = named === undefined || storeCa.isOwn(named) ? undefined : caFile;
   const ca = (foreignCa && named) ?? storeCa.roots();
-  const members = await Promise.all(overTls(context.endpoints).map((endpoint) => readMember(endpoint, storeCa, ca)));
+  const members = await Promise.all(context.endpoints.map((endpoint) => readMember(endpoint, storeCa, ca)));
   const common = { storeCa, members, foreignCa };
   const connection = await administering(context, common);
   if (!connection) {
-    // Without TLS, the store may still return the CA record; if it does not, the newest CA is used.
-    const usesTls = context.endpoints[0]?.startsWith('https:');
-    const isOutOfReach = members.every(({ anonymous: { answer } }) => answer === 'none' || (answer === 'plain' && usesTls));
+    // The configured credentials may still read the CA record; otherwise the newest CA is used.
+    const isOutOfReach = members.every(({ anonymous: { answer } }) => answer === 'none' || answer === 'plain');
     storeCa.learn(isOutOfReach ? undefined : await authoritiesIn(context).catch(() => undefined));
     return act(common);
   }
@@ -53,8 +53,14 @@ export async function asAdministrator<T>(context: Context, source: CaSource, act
   }
 }
 
-function overTls(endpoints: readonly string[]): string[] {
-  return endpoints.map((endpoint) => endpoint.replace(/^http:/, 'https:'));
+function refusePlaintext(endpoints: readonly string[]): void {
+  const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
+  if (plain === undefined) return;
+  throw new PhotonError('invalid_argument', 'this command needs a store with TLS', {
+    where: plain,
+    expected: 'https',
+    next: `To give the store certificates: photoncloud-ctl --endpoints ${endpoints.join().replaceAll('http:', 'https:')} store secure`,
+  });
 }
 
 async function authoritiesIn(context: Context): Promise<CertificateAuthorities | undefined> {
@@ -69,7 +75,7 @@ async function administering(context: Context, { storeCa, members, foreignCa }: 
   const { certFile, keyFile, username, password, passwordFile, tls } = context.connection;
   const own = storeCa.own(generation);
   const minted: StoreOptions = {
-    endpoints: overTls(context.endpoints),
+    endpoints: context.endpoints,
     ...(tls && { tls }),
     identity: () => own,
     ...(foreignCa !== undefined && { caFile: foreignCa }),

@@ -1,4 +1,5 @@
-// store secure: makes the store require client certificates, and gives each client only the permissions that it needs.
+// Gives a store its certificates, and each client only the permissions that it needs: for `init`, and as `store secure` after a rotation
+// of the CA, an import or a manual change.
 // Guarantees: turns authentication on only if every member accepts the cluster's certificates and the operator has one, so that no client
 // is locked out. Another run only fixes differences. With `dryRun`, writes nothing.
 import { join } from 'node:path';
@@ -7,7 +8,6 @@ import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
 import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
-import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
 import { idsOfFound, listKind } from '#ops/records/read.ts';
@@ -15,7 +15,7 @@ import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
 import type { CaSource } from './certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
-import { flagsFor, lacksOf, type Member, writeMemberFiles } from './members.ts';
+import { flagsFor, lacksOf, writeMemberFiles } from './members.ts';
 import { count } from '#model/count.ts';
 
 export interface SecureOptions {
@@ -49,23 +49,6 @@ export function secureStore(context: Context, options: SecureOptions): Promise<n
 
 // ---------------------------------------------------------------- members of etcd
 
-/** The name of the store program. If the store accepts no certificate of the cluster, assumes etcd. */
-async function whatRuns({ clusterId, connection }: Context, members: readonly Member[], access?: StoreAccess): Promise<string> {
-  if (access) return nameOfStore(await access.members());
-  if (members.every(({ anonymous }) => anonymous.answer !== 'plain')) return 'etcd';
-  // The store does not have TLS yet: asks only for its name, without credentials.
-  const isLate = connection.endpoints.some((endpoint) => endpoint.startsWith('https:'));
-  const plain = openStoreAccess(
-    clusterId,
-    isLate ? { endpoints: members.map(({ endpoint }) => endpoint.replace(/^https:/, 'http:')) } : connection,
-  );
-  try {
-    return nameOfStore(await plain.members());
-  } finally {
-    plain.close();
-  }
-}
-
 /** Writes the files that members lack, and prints what to do with them. */
 export async function prepareMembers(
   context: Context,
@@ -73,7 +56,8 @@ export async function prepareMembers(
   { out, memberDir: named, dryRun }: Omit<SecureOptions, 'ca'>,
 ): Promise<number> {
   const { terminal } = context;
-  const name = await whatRuns(context, members, access);
+  // A store that accepts no certificate of the cluster can't be asked. The embedded store takes etcd's flags too.
+  const name = access ? nameOfStore(await access.members()) : 'etcd';
   // The embedded store finds its files itself.
   const memberDir = named ?? (name === 'etcd' ? '/etc/etcd/tls' : undefined);
   const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
@@ -95,9 +79,7 @@ export async function prepareMembers(
     }
     const isDown = members.every(({ anonymous }) => anonymous.answer === 'none');
     terminal.out(
-      isDown
-        ? '\nStart the store with these flags.\n'
-        : '\nRestart the members one after another. Controllers, agents and sidecars reconnect within seconds.\n',
+      isDown ? '\nStart the store with these flags.\n' : '\nRestart the members one after another. Apps and calls continue meanwhile.\n',
     );
     terminal.out('Then run the same command again: it sets the rights and turns authentication on.\n');
   });

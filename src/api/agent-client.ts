@@ -16,6 +16,7 @@ import { type NodeLoad, parseNodeLoad } from '#plan/usage/usage.ts';
 import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';
 import { type GoneInstance, type LogItem, plainText } from './agent-protocol.ts';
 
+/** The address of an agent, or of a controller that relays to one, and how to recognize it. */
 export interface AgentServer {
   /** For messages. */
   name: string;

@@ -10,6 +10,7 @@
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
 
+/** One line of an app's output. */
 export interface LogLine {
   /** RFC 3339. */
   time: string;
@@ -30,6 +31,7 @@ export interface GoneInstance {
   ended_at: string;
 }
 
+/** Selects lines of an instance's output; a line must meet all conditions. */
 export interface LogQuery {
   /** The `at` of the last known line. */
   after?: string;
@@ -53,6 +55,7 @@ export const mostTail = 100_000;
 export const usagePath = '/v1/usage';
 export const volumesPath = '/v1/volumes';
 
+/** For DELETE. The name is not escaped. */
 export function volumePath(name: string): string {
   return `${volumesPath}/${name}`;
 }
@@ -63,6 +66,7 @@ export function parseVolumesPath(url: string): { name?: string } | undefined {
   return found === undefined ? undefined : { ...(name !== undefined && { name }) };
 }
 
+/** The path and query for the output of one instance. Only the query is escaped. */
 export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail }: LogQuery): string {
   const query = new URLSearchParams({
     ...(after !== undefined && { after }),
@@ -77,6 +81,7 @@ export function logsPath(service: string, instanceId: string, { after, follow, g
 /** In place of a service: the node's own programs `agent`, `caddy`, and sidecars. No service has this name. */
 export const ownPrograms = '-';
 
+/** The path that lists removed instances. `name`: of an instance or a service; it is not escaped. */
 export function gonePath(name: string): string {
   return `/v1/logs?name=${name}`;
 }
@@ -91,10 +96,12 @@ export function relayPath(nodeId: string, path: string): string {
   return path.replace('/v1/', `/v1/nodes/${nodeId}/`);
 }
 
+/** Whether a request to a controller is meant for an agent. Only `parseRelayPath` checks the rest of the path. */
 export function isRelayed(url: string): boolean {
   return url.startsWith('/v1/nodes/');
 }
 
+/** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] = /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };

@@ -7,6 +7,7 @@ import { PhotonError } from '#model/errors.ts';
 
 const maxAnswerBytes = 65_536;
 
+/** A request to a controller. `body` is sent as JSON. */
 export interface ApiCall {
   method: 'GET' | 'POST';
   path: string;
@@ -19,6 +20,7 @@ export interface ApiCall {
   timeoutMs?: number;
 }
 
+/** A controller's response, with any status; `refusalOf` turns an unsuccessful one into an error. */
 export interface ApiAnswer {
   status: number;
   /** Fields of the JSON object; empty if the response is not an object. */

@@ -28,6 +28,7 @@ import { debugPath } from './debug-protocol.ts';
 import { findRoot } from './find-root.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
+/** The cluster to ask, and the person on whose behalf to ask. */
 export interface ClusterAgentsOptions extends Pick<ClientOptions, 'clock' | 'clusterId' | 'random' | 'store' | 'user'> {
   /** The person's certificate and key, in PEM. If it is absent or the store does not list it, a temporary one is registered for `user`. */
   certificate: AgentRequest['own'] | undefined;

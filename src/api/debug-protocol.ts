@@ -3,11 +3,13 @@
 // last input. The agent sends output as binary messages, each with the number of its stream in front, and finally a DebugEnd as text.
 import { plainText } from './agent-protocol.ts';
 
+/** In characters. */
 export interface TerminalSize {
   columns: number;
   rows: number;
 }
 
+/** The first message of a client: what to run beside the instance. */
 export interface DebugRequest {
   /** Default: that of the image, or a shell beside a process. */
   command?: string[];
@@ -27,10 +29,12 @@ const mostArguments = 256;
 const longestArgument = 131_071;
 const mostCells = 10_000;
 
+/** The path of the websocket. Its arguments are not escaped. */
 export function debugPath(service: string, instanceId: string): string {
   return `/v1/debug/${service}/${instanceId}`;
 }
 
+/** The reverse of `debugPath`; undefined for any other URL. */
 export function parseDebugPath(url: string): { service: string; instanceId: string } | undefined {
   const [, service, instanceId] = /^\/v1\/debug\/([a-z0-9-]{1,63})\/([a-z0-9-]{1,100})$/.exec(url) ?? [];
   return service === undefined || instanceId === undefined ? undefined : { service, instanceId };
@@ -61,6 +65,7 @@ export function parseDebugChange(text: string): TerminalSize | 'end' | undefined
   return fields?.['end'] === true ? 'end' : sizeOf(fields);
 }
 
+/** Undefined without a valid exit code or a message. A message is shortened, and cannot control the terminal. */
 export function parseDebugEnd(text: string): DebugEnd | undefined {
   const { exit_code: code, message: why } = fieldsOf(text) ?? {};
   if (Number.isInteger(code) && Number(code) >= 0 && Number(code) <= 255) return { exit_code: Number(code) };

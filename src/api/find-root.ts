@@ -14,6 +14,7 @@ import { writePem } from '#pki/x509/pem.ts';
 import { paths } from './protocol.ts';
 import { presentedChain } from '#pki/verify.ts';
 
+/** A root whose fingerprint matched, with what else the handshake showed. */
 export interface FoundRoot {
   rootPem: string;
   /** The cluster that the root names. */

@@ -37,6 +37,7 @@ export interface ClusterFacts {
   controllers: string[];
 }
 
+/** A machine asks to become a node, and for a certificate for the key in `csr_pem`. */
 export interface JoinRequest {
   /** `{token_id}.{secret}`; without it, an operator must approve the machine. */
   token?: string;
@@ -50,16 +51,19 @@ export interface JoinRequest {
   csr_pem: string;
 }
 
+/** A new certificate for the key of the request, with the roots that verify it. */
 export interface CertificateAnswer extends TrustAnswer, Pick<ClusterFacts, 'controllers'> {
   cert_pem: string;
   /** Intermediate authorities up to the root. */
   chain_pem: string;
 }
 
+/** The machine is admitted: its node id, its first certificate, and how to reach the cluster. */
 export interface JoinAnswer extends CertificateAnswer, ClusterFacts {
   node_id: string;
 }
 
+/** Sent with the status 202: the machine waits for an operator's approval. */
 export interface WaitingAnswer {
   /** Seconds until the next request with the same key, while an operator has not decided. */
   retry_after_s: number;
@@ -95,6 +99,7 @@ export interface ImagesRequest {
   images: string[];
 }
 
+/** Which images of the request the node must keep. */
 export interface ImagesAnswer {
   /** Those that the cluster needs; absent if this controller does not know that now. */
   needed?: string[];

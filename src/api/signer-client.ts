@@ -32,6 +32,7 @@ export interface Credentials {
   bundlePem: string;
 }
 
+/** The controllers to ask, and the identity of the node that asks. */
 export interface SignerOptions {
   /** `https://host:port` of one or more controllers, tried in order. */
   api: string | readonly string[] | (() => readonly string[]);
@@ -46,6 +47,7 @@ export interface SignerOptions {
   timeoutMs?: number;
 }
 
+/** Opens a new connection for each call. A refusal ends the call; after any other failure it tries the next controller. */
 export function createSigner(options: SignerOptions): Signer {
   return {
     sign: (request) => sign(options, request),
@@ -157,6 +159,7 @@ function combinedError(problems: readonly PhotonError[]): PhotonError {
   });
 }
 
+/** What a returned certificate must match: the identity, the key of the request, and the time in ms since 1970. */
 export interface Expected {
   identity: SpiffeIdentity;
   csrPem: string;

@@ -3,6 +3,7 @@
 // Without a request for a websocket, the answer is 200 if the tunnel would be allowed. Errors are those of agent-protocol.ts; 404 also if
 // the app does not accept the connection.
 
+/** The instance and port to which a tunnel leads. */
 export interface TunnelRequest {
   service: string;
   instanceId: string;
@@ -10,6 +11,7 @@ export interface TunnelRequest {
   port?: number;
 }
 
+/** The path of the websocket. The names are not escaped. */
 export function tunnelPath({ instanceId, port, service }: TunnelRequest): string {
   return `/v1/tunnel/${service}/${instanceId}${port === undefined ? '' : `?port=${port}`}`;
 }

@@ -16,6 +16,7 @@ export type Handlers<A extends Action> = {
 
 export type ActionOutcome<A extends Action> = { action: A; durationMs: number } & ({ ok: true } | { ok: false; error: PhotonError });
 
+/** The failures of a key since its last success, with the last error. */
 export interface KeyBackoff {
   failures: number;
   /** Milliseconds until the next try; 0 if the key may be tried now. */
@@ -25,6 +26,7 @@ export interface KeyBackoff {
   kind: string;
 }
 
+/** The handler for each kind of action, and the rules for parallel work and backoff. */
 export interface ExecutorOptions<A extends Action> {
   handlers: Handlers<A>;
   clock: Clock;
@@ -42,6 +44,7 @@ export interface ExecutorOptions<A extends Action> {
   onFree?: (key: string) => void;
 }
 
+/** Runs actions in the background. A failure reaches the caller through `onOutcome` and `backoffs`, never as an exception. */
 export interface Executor<A extends Action> {
   /** Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how many it accepted. */
   submit(actions: readonly A[]): number;
@@ -66,6 +69,7 @@ interface Failure {
   rule: BackoffRule;
 }
 
+/** The caller must call `stop`. */
 export function createExecutor<A extends Action>(options: ExecutorOptions<A>): Executor<A> {
   return new ActionExecutor(options);
 }

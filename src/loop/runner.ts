@@ -6,6 +6,7 @@ import { actionBackoff, pauseMs } from '#plan/shared/backoff.ts';
 import { contain, retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
 
+/** Why a pass runs. */
 export interface Pass {
   /** Keys marked since the last pass: a hint. */
   dirty: ReadonlySet<string>;
@@ -13,6 +14,7 @@ export interface Pass {
   full: boolean;
 }
 
+/** Times are in ms. By default `fullEveryMs` is 30 s and `gatherMs` is 5 ms. */
 export interface RunnerOptions {
   clock: Clock;
   random: Random;
@@ -32,6 +34,7 @@ interface PassDone {
   full: boolean;
 }
 
+/** Schedules the passes of one loop. */
 export interface Runner {
   /** Marks one key, or everything if no key is given. */
   mark(key?: string): void;
@@ -43,6 +46,7 @@ export interface Runner {
   stop(): Promise<void>;
 }
 
+/** Schedules the first pass, a full one, at once. The caller must call `stop`. */
 export function createRunner(options: RunnerOptions): Runner {
   return new PassRunner(options);
 }

@@ -5,6 +5,7 @@ import { PhotonError } from '#model/errors.ts';
 
 export const trustDomain = 'photoncloud';
 
+/** The parts of a SPIFFE id. */
 export interface SpiffeIdentity {
   clusterId: string;
   kind: 'service' | 'node';

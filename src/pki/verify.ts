@@ -34,6 +34,7 @@ export type PeerVerdict =
   /** `spiffeId`: the identity in the certificate, if a trusted authority issued it. */
   | { ok: false; reason: PeerRefusal; message: string; spiffeId?: string };
 
+/** What a peer's certificate must meet. */
 export interface PeerRules {
   /** Created once from the bundle by `trustAnchors`; not used if `tls` is set. */
   anchors: readonly X509Certificate[];
@@ -48,6 +49,7 @@ export interface PeerRules {
   tls?: TlsFacts;
 }
 
+/** The result of OpenSSL's check of the peer's chain. */
 export interface TlsFacts {
   authorized: boolean;
   /** `authorizationError` of the socket: an OpenSSL code such as `CERT_HAS_EXPIRED`. */

@@ -49,6 +49,7 @@ export const clusterSection = {
   },
 } as const;
 
+/** `[cluster]` of a configuration file: the cluster, the endpoints of its store, and the credentials for it. */
 export interface ClusterSection {
   cluster_id: string;
   environment?: 'dev' | 'stg' | 'prod' | 'test';
@@ -71,6 +72,7 @@ export const logSection = {
   },
 } as const;
 
+/** `[log]` of a configuration file, with its defaults filled in. */
 export interface LogSection {
   level: 'debug' | 'info' | 'warn' | 'error';
   format: 'json' | 'pretty';
@@ -92,6 +94,7 @@ export function healthSection(listen: string) {
   } as const;
 }
 
+/** `[health]` of a configuration file. `listen`: `host:port` of /healthz, /readyz and /metrics. */
 export interface HealthSection {
   listen: string;
 }

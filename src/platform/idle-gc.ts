@@ -7,6 +7,7 @@ import { runInNewContext } from 'node:vm';
 import { systemClock } from './time/clock.ts';
 import type { Clock } from './ports.ts';
 
+/** The measurements of this process, and `collect`, which runs a full garbage collection. */
 export interface MemoryPorts {
   clock: Clock;
   /** Resident memory in bytes. */

@@ -1,5 +1,6 @@
 // Runs calls with the same key one after another, as simultaneous writers of one record would only cause conflicts.
 
+/** A failed call does not affect the next one. Not reentrant: a call that takes its own key again waits forever. */
 export class KeyedMutex {
   readonly #last = new Map<string, Promise<void>>();
 

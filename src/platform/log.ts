@@ -10,6 +10,7 @@ import type { Log } from './ports.ts';
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFormat = 'json' | 'pretty';
 
+/** Lines below `level` are dropped. */
 export interface LogOptions {
   /** Name of the program. */
   name: string;
@@ -53,6 +54,7 @@ function sink(to: { fd: number } | { dest: string; mode: number }): DestinationS
   return stream;
 }
 
+/** The real `Log`. Creates the file `copy` with mode 0600. */
 export function createLog(options: LogOptions): Log {
   const plain = options.destination ?? sink({ fd: 2 });
   const shown = options.format === 'pretty' ? pretty({ destination: plain, sync: true, ignore: 'pid,hostname' }) : plain;

@@ -8,6 +8,7 @@ import { continuesAfter } from './exceptions.ts';
 import { asFileError } from './system/files.ts';
 import { collectWhenIdle } from './idle-gc.ts';
 
+/** A program, and how signals end it. */
 export interface MainOptions {
   name: string;
   /** Resolves to an exit code, or to nothing for 0. */
@@ -27,6 +28,7 @@ function reportFailure(name: string, thrown: unknown): number {
   return error.exitCode;
 }
 
+/** Runs the program, then ends the process with its exit code. Call it once: it installs handlers for the whole process. */
 export async function runMain(options: MainOptions): Promise<never> {
   // Node's deprecation warnings address developers: an operator cannot act on them.
   process.noDeprecation = true;

@@ -11,10 +11,12 @@ import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/shared/uni
 
 // ---------------------------------------------------------------- time and randomness
 
+/** A pending call of `Clock.after`. Cancelling it late or twice has no effect. */
 export interface Timer {
   cancel(): void;
 }
 
+/** The only source of time and timers, so that tests can simulate them. Delays are in ms. */
 export interface Clock {
   /** Wall clock, milliseconds since 1970 UTC. For display and records; never compared across machines. */
   now(): number;
@@ -30,6 +32,7 @@ export interface Clock {
   sleep(delayMs: number, signal?: AbortSignal): Promise<void>;
 }
 
+/** The only source of randomness for decisions, so that a seed reproduces a simulation. */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;
@@ -39,6 +42,7 @@ export interface Random {
 
 // ---------------------------------------------------------------- store
 
+/** One version of a key. Revisions are those of the whole store; `version` counts the writes of this key since its creation, from 1. */
 export interface KeyValue {
   key: string;
   /** UTF-8; invalid bytes arrive as U+FFFD. */
@@ -55,6 +59,7 @@ export type Guard = { key: string; modRevision: number } | { key: string; create
 
 export type Operation = { type: 'put'; key: string; value: string; lease?: string } | { type: 'delete'; key: string };
 
+/** `succeeded` is false if a guard did not hold; then nothing was written. */
 export interface TransactionResult {
   succeeded: boolean;
   /** Revision of the store after the transaction. */
@@ -63,6 +68,7 @@ export interface TransactionResult {
   current: Map<string, KeyValue | undefined>;
 }
 
+/** One change of one key. */
 export interface WatchEvent {
   type: 'put' | 'delete';
   key: string;
@@ -70,6 +76,7 @@ export interface WatchEvent {
   kv: KeyValue;
 }
 
+/** The callbacks of one watch. Nothing follows `onEnd`. */
 export interface WatchHandlers {
   /** All events up to `revision`, and never only some events of a revision. An empty list is a progress notification. */
   onEvents(events: WatchEvent[], revision: number): void;
@@ -213,6 +220,7 @@ export interface Launch {
   cwd?: string;
 }
 
+/** A process that the starter knows, running or exited, with the spec from which it was started. */
 export interface ObservedProcess {
   name: string;
   pid: number;
@@ -230,6 +238,7 @@ export interface ObservedProcess {
   spec: ProcessSpec;
 }
 
+/** Runs named processes that outlive the agent, and finds them again after its restart. */
 export interface ProcessStarter {
   list(): Promise<ObservedProcess[]>;
   /**
@@ -266,6 +275,7 @@ export type { ProbeTarget } from '#plan/node/health/probing.ts';
 /** `timeoutMs`: there was no answer within this time. */
 export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };
 
+/** Asks apps over the network; each call ends within its target's timeout. */
 export interface Prober {
   /** Never rejects: a failure is a result with its reason. */
   probe(target: ProbeTarget): Promise<ProbeResult>;
@@ -377,6 +387,7 @@ export interface Registries {
   digestOf(image: string): Promise<string>;
 }
 
+/** Structured log lines. Put an error into the field `err`; `child` adds its fields to each line. Never throws. */
 export interface Log {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

@@ -28,6 +28,7 @@ import type { Registries } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { dockerConfigDirectory, findLogin } from './logins.ts';
 
+/** Where to find logins and CAs, and how long to wait. */
 export interface RegistryOptions {
   /** Directory of the Docker configuration with the logins; default: that of the current user. */
   configDirectory?: string;
@@ -42,6 +43,7 @@ const largestAnswer = 4_000_000;
 const mostRequests = 6;
 const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 
+/** The real `Registries`. Reads logins and CAs for each question, so that a change needs no restart. */
 export class RegistryClient implements Registries {
   readonly #configDirectory: string;
   readonly #certificatesDirectory: string;

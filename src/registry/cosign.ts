@@ -3,6 +3,7 @@
 import { type KeyObject, verify } from 'node:crypto';
 import { isDigest, parsedObject } from './protocol.ts';
 
+/** An unverified signature from a registry. `payload`: the signed JSON text. */
 export interface ImageSignature {
   payload: string;
   /** In base64. */
@@ -28,6 +29,7 @@ export function listedSignatures(manifest: string): { payloadDigest: string; sig
   return listed.slice(0, mostSignatures);
 }
 
+/** Whether the payload names this digest and one of the keys signed it. */
 export function isSignedBy(keys: readonly KeyObject[], digest: string, { payload, signature }: ImageSignature): boolean {
   const { critical } = (parsedObject(payload) ?? {}) as { critical?: { image?: Record<string, unknown> | null; type?: unknown } | null };
   if (critical?.type !== 'cosign container image signature' || critical.image?.['docker-manifest-digest'] !== digest) return false;

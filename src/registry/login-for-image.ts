@@ -28,6 +28,7 @@ function entryOf(entries: unknown, registry: string): unknown {
   return (known.find(([name]) => name === registry) ?? known.find(([name]) => hostOf(name) === hostOf(registry)))?.[1];
 }
 
+/** `text`: the content of config.json. Returns a login, the helper to ask, a problem, or undefined if the registry has no entry. */
 export function savedLogin(text: string, registry: string): SavedLogin {
   const config = parsedObject(text);
   if (!config) return { problem: 'it is not JSON' };

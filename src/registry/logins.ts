@@ -9,6 +9,7 @@ import { tryKill } from '#platform/system/exec.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { helperLogin, type RegistryLogin, savedLogin } from './login-for-image.ts';
 
+/** Empty if the registry has no login. */
 export interface FoundLogin {
   login?: RegistryLogin;
   /** Why a configured login could not be read. */
@@ -21,10 +22,12 @@ const longestAnswer = 65_536;
 /** A helper's output if it has no login: the image may be public. */
 const notFound = /credentials not found/i;
 
+/** DOCKER_CONFIG, else ~/.docker. The directory may be missing. */
 export function dockerConfigDirectory(): string {
   return process.env['DOCKER_CONFIG'] || join(homedir(), '.docker');
 }
 
+/** `directory`: the one with config.json. `signal` ends a running credential helper. Never rejects. */
 export async function findLogin(registry: string, directory: string, signal: AbortSignal): Promise<FoundLogin> {
   const file = join(directory, 'config.json');
   let text: string;

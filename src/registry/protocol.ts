@@ -10,6 +10,7 @@ export const manifestTypes: readonly string[] = [
   'application/vnd.docker.distribution.manifest.v2+json',
 ];
 
+/** Accepts only `sha256:` with 64 lower-case hex digits. */
 export function isDigest(text: unknown): text is string {
   return typeof text === 'string' && /^sha256:[0-9a-f]{64}$/.test(text);
 }
@@ -19,6 +20,7 @@ export function isValidReference({ path, tag }: ImageReference): boolean {
   return path.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) && /^\w[\w.-]{0,127}$/.test(tag);
 }
 
+/** `host` may have a port, and has brackets around IPv6. No name is resolved. */
 export function isLoopback(host: string): boolean {
   return /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/.test(host);
 }
@@ -40,6 +42,7 @@ export function nextAddress(from: URL, address: string | undefined): URL | undef
 /** How a registry wants its callers to identify themselves. */
 export type Challenge = { scheme: 'basic' } | { scheme: 'bearer'; realm: string; service: string | undefined };
 
+/** Parses WWW-Authenticate; undefined if it offers neither Bearer nor Basic. */
 export function challengeOf(header: string | undefined): Challenge | undefined {
   const [, fields] = /\bbearer\s(.*)/i.exec(header ?? '') ?? [];
   if (fields === undefined) return /\bbasic\b/i.test(header ?? '') ? { scheme: 'basic' } : undefined;

@@ -7,6 +7,7 @@ import type { Guard, KeyValue, Operation, Store, TransactionResult } from '#plat
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { guardBytes, limits, operationBytes } from './limits.ts';
 
+/** A put or deletion of one key, guarded by the revision on which it was decided. */
 export interface Write {
   key: string;
   /** Absent: delete. */
@@ -202,14 +203,17 @@ class Batch {
   }
 }
 
+/** The guard that holds while the key has the expected revision. */
 export function guardOf(write: Write): Guard {
   return { key: write.key, modRevision: write.expect };
 }
 
+/** The put, or the deletion if there is no value, without its guard. */
 export function operationOf({ key, value, lease }: Write): Operation {
   return value === undefined ? { type: 'delete', key } : { type: 'put', key, value, ...(lease !== undefined && { lease }) };
 }
 
+/** Evaluates a guard as the store does. `kv`: undefined for an absent key, which has revision 0 and equals no value. */
 export function holds(guard: Guard, kv: KeyValue | undefined): boolean {
   if ('modRevision' in guard) return (kv?.modRevision ?? 0) === guard.modRevision;
   if ('createRevision' in guard) return (kv?.createRevision ?? 0) === guard.createRevision;

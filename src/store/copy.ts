@@ -10,6 +10,7 @@ import { revisionNumber } from './etcd/convert.ts';
 import type { StoreOptions } from './options.ts';
 import { readPages } from './pages.ts';
 
+/** A key with its value, as bytes: a copy must not change invalid UTF-8. */
 export interface Item {
   key: Buffer;
   value: Buffer;
@@ -33,6 +34,7 @@ const zero = Buffer.from([0]);
 const readMs = { attemptMs: 5_000, totalMs: 10_000 };
 const writeMs = { attemptMs: 15_000, totalMs: 60_000 };
 
+/** Computes a `Sum`. The order of the items matters; their creation revisions do not. */
 export class Summing {
   readonly #hash: Hash = createHash('sha256');
   #count = 0;
@@ -50,6 +52,7 @@ export class Summing {
   }
 }
 
+/** Reads or writes all keys of one store, over a connection of its own. The caller must call `close`. */
 export class Transfer {
   readonly #connection: EtcdConnection;
   readonly #where: string;

@@ -8,6 +8,7 @@ import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { holdLease, type LeaseHolder } from './lease.ts';
 
+/** One period in which this process leads. */
 export interface Leadership {
   /** Guard for every transaction of the leader. */
   fence: Guard;
@@ -17,6 +18,7 @@ export interface Leadership {
   since: number;
 }
 
+/** `ttlS`: the duration of the leader's lease, and so the longest time without a leader after a crash. */
 export interface ElectionOptions {
   /** leaderKey(clusterId). */
   key: string;
@@ -30,6 +32,7 @@ export interface ElectionOptions {
   onDeposed: (reason: string) => void;
 }
 
+/** This process's view of an election in which it is a candidate. */
 export interface Election {
   /** Undefined unless this process certainly leads. */
   leadership(): Leadership | undefined;
@@ -41,6 +44,7 @@ export interface Election {
 
 const retryMs = 500;
 
+/** Returns at once, and stays a candidate until `close`, also after it was deposed. */
 export function campaign(store: Store, options: ElectionOptions): Election {
   return new Candidate(store, options);
 }

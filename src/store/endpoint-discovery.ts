@@ -7,6 +7,7 @@ import { asPhotonError } from '#model/errors.ts';
 import { type StoreOptions, logContact } from './options.ts';
 import type { TlsPin } from './tls-pin.ts';
 
+/** Where the endpoints come from, and where new ones are kept. */
 export interface EndpointDiscoveryOptions {
   /** The configured endpoints. */
   endpoints: readonly string[];
@@ -30,6 +31,7 @@ export function savedEndpoints(saved: unknown, configured: readonly string[]): r
 /** The first request comes late enough for a store that only restarts. */
 const askMs = { first: 1_000, most: 30_000 };
 
+/** The current endpoints of the store. Searches for new ones while the store is unreachable. */
 export class EndpointDiscovery {
   readonly #options: EndpointDiscoveryOptions;
   #endpoints: readonly string[];

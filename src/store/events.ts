@@ -12,6 +12,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import type { EventNote } from '#plan/shared/event.ts';
 import { commit, type Outcome, type WriteGroup } from './commit.ts';
 
+/** The writer of the events, and how long the store keeps them. */
 export interface EventOptions {
   store: Store;
   clock: Clock;
@@ -33,6 +34,7 @@ export interface EventOptions {
 
 export type EventOutcome = 'written' | 'dropped';
 
+/** Queues events and writes them in the background; a full queue drops events. */
 export interface EventRecorder {
   note(notes: readonly EventNote[]): void;
   /** Discards the queue: the caller may no longer report it. */
@@ -73,6 +75,7 @@ interface Known {
   windowMs: number;
 }
 
+/** The caller must call `close`, which writes the rest of the queue. */
 export function createEventRecorder(options: EventOptions): EventRecorder {
   return new Recorder(options);
 }

@@ -9,12 +9,14 @@ import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { KeyMap } from './key-map.ts';
 
+/** `before` is absent for a created key, `after` for a deleted one. */
 export interface Change {
   key: string;
   before?: KeyValue;
   after?: KeyValue;
 }
 
+/** Changes of one prefix that were applied together. */
 export interface ChangeSet {
   /** Revision of the prefix after the change. Lower than before if the store was emptied or restored. */
   revision: number;
@@ -33,6 +35,7 @@ const compareEveryMs = 3_600_000;
 /** An older event may be compacted (the store keeps 15 minutes), and asking for it would cost a list. */
 const recentMs = 600_000;
 
+/** The running watch of one prefix of a mirror. */
 export interface Follower {
   /** The watch is open and confirmed. */
   readonly live: boolean;
@@ -43,6 +46,7 @@ export interface Follower {
   close(): void;
 }
 
+/** The callbacks through which a follower reports to its mirror. */
 export interface FollowOptions {
   clock: Clock;
   random: Random;

@@ -4,6 +4,7 @@
 import type { KeyValue } from '#platform/ports.ts';
 import { covers } from '#model/keys.ts';
 
+/** The keys and values that a mirror or the simulated store holds in memory. */
 export class KeyMap {
   readonly #values = new Map<string, KeyValue>();
   /** In order. Replaced, never modified, so that running reads keep their version. May contain deleted keys. */

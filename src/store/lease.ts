@@ -7,6 +7,7 @@ import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/errors.ts';
 
+/** `ttlS`: how long the lease and its keys outlive the last renewal. */
 export interface LeaseOptions {
   ttlS: number;
   clock: Clock;
@@ -20,6 +21,7 @@ export interface LeaseOptions {
   onLost?: (lease: string) => void;
 }
 
+/** Keeps one lease alive at a time. Lease ids are decimal text. */
 export interface LeaseHolder {
   /** The lease, or undefined while there is none. */
   current(): string | undefined;
@@ -34,6 +36,7 @@ export interface LeaseHolder {
 const keepAliveShare = 1 / 3;
 const retryMs = { first: 200, most: 2_000 };
 
+/** Returns at once, without a lease: `onHeld` reports the first one. The caller must call `close`. */
 export function holdLease(store: Store, options: LeaseOptions): LeaseHolder {
   return new Holder(store, options);
 }

@@ -13,6 +13,7 @@ export function guardBytes(guard: Guard): number {
   return 2 * (Buffer.byteLength(guard.key) + overheadBytes) + ('value' in guard ? Buffer.byteLength(guard.value) : 0);
 }
 
+/** An estimate of the operation's share of a request's size limit, with the overhead of its encoding. */
 export function operationBytes(operation: Operation): number {
   return Buffer.byteLength(operation.key) + overheadBytes + (operation.type === 'put' ? Buffer.byteLength(operation.value) : 0);
 }

@@ -14,6 +14,7 @@ import { type Change, type ChangeSet, type Follower, followPrefix } from './foll
 /** listing: the first list is not complete. live: every watch is open. stale: the data may be old. */
 export type MirrorState = 'listing' | 'live' | 'stale';
 
+/** Reads are synchronous and never fail. While the store is unreachable they return the last known data: check `state`. */
 export interface Mirror {
   /** Resolves after the first list; waits while the store is unreachable, and rejects with `aborted` if it is closed before. */
   readonly ready: Promise<void>;
@@ -30,6 +31,7 @@ export interface Mirror {
   close(): void;
 }
 
+/** What a mirror needs beside its store and its prefixes. */
 export interface MirrorPorts {
   clock: Clock;
   random: Random;

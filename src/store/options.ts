@@ -10,6 +10,7 @@ export interface StoreIdentity {
   key?: string;
 }
 
+/** How to reach the store and authenticate to it. */
 export interface StoreOptions {
   /** `http://host:port` or `https://host:port`, all of one cluster and one scheme. */
   endpoints: readonly string[];
@@ -44,6 +45,7 @@ export interface StoreSettings {
   password_file?: string;
 }
 
+/** Turns http endpoints into https if `tls` is pinned. Does not read the files of the settings. */
 export function storeOptions(endpoints: readonly string[], settings: StoreSettings, tls: TlsPin): StoreOptions {
   const { ca_file: caFile, cert_file: certFile, key_file: keyFile, username, password_file: passwordFile } = settings;
   return {

@@ -6,6 +6,7 @@ import { asPhotonError } from '#model/errors.ts';
 import type { CallOptions, EtcdConnection } from './etcd/connection.ts';
 import { revisionNumber } from './etcd/convert.ts';
 
+/** How to read a range. `what` and `where` name the read in errors. */
 export interface PageOptions extends Pick<CallOptions, 'what' | 'where'> {
   /** Keys on the first page; more if small values are expected. */
   firstKeys: number;
@@ -14,6 +15,7 @@ export interface PageOptions extends Pick<CallOptions, 'what' | 'where'> {
   revision?: number;
 }
 
+/** Some keys of a range, in order, and the revision at which all pages are read. */
 export interface Page {
   kvs: IKeyValue[];
   revision: number;

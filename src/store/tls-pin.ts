@@ -8,6 +8,7 @@ const text = `The store uses TLS, so programs that find this file never use plai
 To allow plaintext again, delete this file and restart them.
 `;
 
+/** Whether this program must use TLS with one store. */
 export class TlsPin {
   readonly #directory: string | undefined;
   readonly #file: string;

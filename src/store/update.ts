@@ -7,6 +7,7 @@ import { commit, type Outcome, type Write } from './commit.ts';
 
 export type Decision = { put: string; lease?: string } | { delete: true } | { keep: true };
 
+/** The result of an update. `changed` is false if nothing was written. */
 export interface Updated {
   /** The value before the update: the last value that `change` received. */
   before: KeyValue | undefined;
@@ -15,6 +16,7 @@ export interface Updated {
   changed: boolean;
 }
 
+/** `fence`: further guards of the write, such as that of a leader. */
 export interface UpdateOptions {
   fence?: readonly Guard[];
   /** Writes instead of `commit`, for example together with an audit record. `before`: the text to replace. */

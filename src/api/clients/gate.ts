@@ -26,6 +26,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   conflict: 409,
 };
 
+/** Authenticates the requests of one listener. Its checks of open requests run from construction until `close`. */
 export class ClientGate {
   readonly #log: Log;
   readonly #clients: ListedClients;
@@ -107,6 +108,7 @@ export class ClientGate {
   }
 }
 
+/** Ends the response with `{code, message}` as JSON, and closes the connection. */
 export function refuse(response: ServerResponse, status: number, code: ErrorCode, message: string): void {
   const text = `${JSON.stringify({ code, message })}\n`;
   response

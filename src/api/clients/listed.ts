@@ -7,6 +7,7 @@ import type { ClientCertificate, RevokedCertificate } from '#model/generated.ts'
 import { keyOf } from '#model/keys.ts';
 import { isAccepted } from '#plan/access/api-access.ts';
 
+/** The store and cluster in which accepted certificates are listed. */
 export interface ClientsOptions {
   store: Store;
   clock: Clock;
@@ -22,6 +23,7 @@ interface Known {
 const freshMs = 3000;
 const mostKnown = 1024;
 
+/** A short-lived cache of the accepted client certificates, by fingerprint. */
 export class ListedClients {
   readonly #options: ClientsOptions;
   /** By fingerprint. */

@@ -10,6 +10,7 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { holdLease } from '#store/lease.ts';
 
+/** The user and role with which the store lists the temporary certificate. */
 export interface ClientOptions extends Pick<ClientCertificate, 'user' | 'role'> {
   store: Store;
   clock: Clock;

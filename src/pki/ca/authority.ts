@@ -40,6 +40,7 @@ export function createAuthorities({ clusterId, now }: { clusterId: string; now: 
   return { clusterId, root, issuing };
 }
 
+/** How to protect the keys of a generation. By default they are unencrypted and in its directory. */
 export interface SaveOptions {
   /** Encrypts the keys. */
   passphrase?: string | undefined;
@@ -116,6 +117,7 @@ export function createdAt({ issuing }: Authorities): number {
   return readCertificate(issuing.certificate.raw).notBefore;
 }
 
+/** The `invalid_config` error for a CA directory without a CA, with advice. */
 export function noGeneration(caDir: string): PhotonError {
   return new PhotonError('invalid_config', 'contains no CA', {
     where: caDir,

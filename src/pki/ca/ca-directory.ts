@@ -14,6 +14,7 @@ const rereadMs = 3000;
 /** Limit of the controller's own record. */
 const maxListedIds = 16;
 
+/** The generations on disk, combined with the store's record of which one signs and which are trusted. */
 export interface CaDirectory {
   /** The CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the directory lacks its key. */
   signing(): Authority;
@@ -35,6 +36,7 @@ export interface CaDirectory {
   close(): void;
 }
 
+/** `caDir` has one subdirectory for each generation. */
 export interface CaDirectoryOptions {
   caDir: string;
   clusterId: string;

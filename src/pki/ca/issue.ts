@@ -22,6 +22,7 @@ export interface Authority {
   caId: string;
 }
 
+/** A new certificate, without its chain, and the facts that the store records about it. */
 export interface IssuedCertificate extends Validity {
   certPem: string;
   /** Lower-case hex. */
@@ -31,6 +32,7 @@ export interface IssuedCertificate extends Validity {
   caId: string;
 }
 
+/** The certificate of a service or a node. */
 export interface IssuedLeaf extends IssuedCertificate {
   /** SPIFFE id. */
   subject: string;

@@ -7,6 +7,7 @@ import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { readPem, writePem } from '#pki/x509/pem.ts';
 
 export const label = 'CERTIFICATE REQUEST';
+/** The first request in the PEM; empty if it has none. */
 export const derOf = (pem: string): Buffer => readPem(pem, label)[0] ?? Buffer.alloc(0);
 
 export const invalidRequests: [name: string, reason: RegExp, make: () => string][] = [

@@ -9,6 +9,7 @@ import { readPem } from './pem.ts';
 /** Upper limit: certificates of this system are below 1 KiB. */
 const maxCertificateBytes = 16_384;
 
+/** What a certificate states about itself; nothing here is verified. */
 export interface CertificateFacts {
   /** Lower-case hex without leading zero bytes. */
   serial: string;
@@ -46,6 +47,7 @@ export function readCertificates(pem: string): Buffer[] {
   return found;
 }
 
+/** `bytes`: DER. Throws `certificate_invalid` if it is malformed, too large, or not X.509 version 3. */
 export function readCertificate(bytes: Uint8Array): CertificateFacts {
   if (bytes.length > maxCertificateBytes)
     throw der.malformed(`the certificate has ${bytes.length} bytes, more than ${maxCertificateBytes}`);

@@ -11,6 +11,7 @@ import { readPem, writePem } from './pem.ts';
 /** A request of this system has about 350 bytes. */
 export const maxCsrBytes = 4096;
 
+/** A request whose signature is verified. */
 export interface CertificateRequest {
   publicKey: KeyObject;
   /** The requested names. A signer grants none of them, but may refuse a request for another identity. */

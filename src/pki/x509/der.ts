@@ -38,10 +38,12 @@ function primitive(type: number, value: string): Asn1 {
   return asn1.create(universal, type, false, value);
 }
 
+/** Leaves out undefined elements, as for OPTIONAL fields. */
 export function sequence(...elements: (Asn1 | undefined)[]): Asn1 {
   return asn1.create(universal, tags.sequence, true, present(elements));
 }
 
+/** Keeps the order. DER requires that the caller sorts several elements by their encoding. */
 export function setOf(...elements: Asn1[]): Asn1 {
   return asn1.create(universal, tags.set, true, elements);
 }
@@ -56,6 +58,7 @@ export function implicit(tag: number, bytes: Uint8Array): Asn1 {
   return asn1.create(contextSpecific, tag, false, text(bytes));
 }
 
+/** `id`: in dotted form, such as `2.5.29.17`. */
 export function oid(id: string): Asn1 {
   return primitive(tags.oid, asn1.oidToDer(id).getBytes());
 }
@@ -70,14 +73,17 @@ export function integer(bytes: Uint8Array): Asn1 {
   return primitive(tags.integer, text(bytes));
 }
 
+/** An OCTET STRING with a copy of the bytes. */
 export function octetString(bytes: Uint8Array): Asn1 {
   return primitive(tags.octetString, text(bytes));
 }
 
+/** `unusedBits`: the number of padding bits at the end of the last byte, 0 to 7. */
 export function bitString(bytes: Uint8Array, unusedBits = 0): Asn1 {
   return primitive(tags.bitString, String.fromCharCode(unusedBits) + text(bytes));
 }
 
+/** A UTF8String, as for the parts of a name. */
 export function utf8String(value: string): Asn1 {
   return primitive(tags.utf8String, text(Buffer.from(value, 'utf8')));
 }
@@ -91,12 +97,14 @@ export function time(ms: number): Asn1 {
   return year < 2050 ? primitive(tags.utcTime, digits.slice(2)) : primitive(tags.generalizedTime, digits);
 }
 
+/** The bytes of the element, with its tag and length. */
 export function encodeDer(node: Asn1): Buffer {
   return Buffer.from(asn1.toDer(node).getBytes(), 'latin1');
 }
 
 // ---------------------------------------------------------------- reading
 
+/** Throws `certificate_invalid` unless the bytes are exactly one element in canonical DER. */
 export function parseDer(bytes: Uint8Array): Asn1 {
   const input = text(bytes);
   let node: Asn1;
@@ -117,10 +125,12 @@ function refuseHighTags(node: Asn1): void {
   if (typeof node.value !== 'string') for (const element of node.value) refuseHighTags(element);
 }
 
+/** Whether the element exists and has this universal type, one of `tags`. */
 export function isTag(node: Asn1 | undefined, type: number): node is Asn1 {
   return node?.tagClass === universal && node.type === type;
 }
 
+/** Whether the element exists and has the context-specific tag `[tag]`. */
 export function isContext(node: Asn1 | undefined, tag: number): node is Asn1 {
   return node?.tagClass === contextSpecific && node.type === tag;
 }
@@ -149,6 +159,7 @@ export function contentOf(node: Asn1, what: string): Buffer {
   return Buffer.from(node.value, 'latin1');
 }
 
+/** In dotted form. Throws `certificate_invalid`, with `what` as the name of the element. */
 export function oidOf(node: Asn1 | undefined, what: string): string {
   const bytes = bytesOf(node, tags.oid, what);
   // A padded part is a second form of the same id, and a part without an end is invalid (X.690 §8.19.2).

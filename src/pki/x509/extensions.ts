@@ -28,11 +28,13 @@ export const keyUsageBits = { digitalSignature: 0, keyCertSign: 5, crlSign: 6 } 
 /** Tags of GeneralName. */
 const generalNames = { dns: 2, uri: 6, ip: 7 } as const;
 
+/** `value`: the DER inside its OCTET STRING, for the `read…` functions. */
 export interface Extension {
   critical: boolean;
   value: Buffer;
 }
 
+/** The names of a certificate by type; IP addresses as text. */
 export interface SubjectAltNames {
   uris: string[];
   dns: string[];
@@ -43,33 +45,40 @@ export interface SubjectAltNames {
 
 // ---------------------------------------------------------------- writing
 
+/** Builds an extension. `id`: its object identifier in dotted form. */
 export function extension(id: string, critical: boolean, value: Asn1): Asn1 {
   return der.sequence(der.oid(id), critical ? der.isTrue() : undefined, der.octetString(der.encodeDer(value)));
 }
 
+/** Critical. Undefined for a leaf; `pathLength`: the number of CAs allowed below this one. */
 export function basicConstraints(authority: { pathLength: number } | undefined): Asn1 {
   const value = authority ? der.sequence(der.isTrue(), der.integer(Buffer.from([authority.pathLength]))) : der.sequence();
   return extension(oids.basicConstraints, true, value);
 }
 
+/** Critical. Needs at least one name. */
 export function keyUsage(...names: (keyof typeof keyUsageBits)[]): Asn1 {
   const bits = names.map((name) => keyUsageBits[name]);
   const byte = bits.reduce<number>((all, bit) => all | (0x80 >> bit), 0);
   return extension(oids.keyUsage, true, der.bitString(Buffer.from([byte]), 7 - Math.max(...bits)));
 }
 
+/** Not critical. */
 export function extendedKeyUsage(...purposes: ('serverAuth' | 'clientAuth')[]): Asn1 {
   return extension(oids.extendedKeyUsage, false, der.sequence(...purposes.map((p) => der.oid(oids[p]))));
 }
 
+/** Not critical. `id` identifies the certificate's own key. */
 export function subjectKeyId(id: Uint8Array): Asn1 {
   return extension(oids.subjectKeyId, false, der.octetString(id));
 }
 
+/** Not critical. `id`: the subject key id of the issuer. */
 export function authorityKeyId(id: Uint8Array): Asn1 {
   return extension(oids.authorityKeyId, false, der.sequence(der.implicit(0, id)));
 }
 
+/** Not critical. URIs and DNS names must be ASCII. */
 export function subjectAltName(names: { uris?: readonly string[]; dns?: readonly string[]; ips?: readonly string[] }): Asn1 {
   const encoded = [
     ...(names.uris ?? []).map((uri) => der.implicit(generalNames.uri, Buffer.from(uri, 'latin1'))),
@@ -95,6 +104,7 @@ export function readExtensions(node: Asn1 | undefined): Map<string, Extension> {
   return found;
 }
 
+/** `pathLength` is undefined if it is unlimited, and for a leaf. Throws `certificate_invalid`. */
 export function readBasicConstraints(value: Uint8Array): { authority: boolean; pathLength: number | undefined } {
   const parts = der.elementsOf(der.parseDer(value), der.tags.sequence, 'basicConstraints');
   if (parts.length === 0) return { authority: false, pathLength: undefined };
@@ -108,11 +118,13 @@ export function readKeyUsage(value: Uint8Array): Set<number> {
   return der.bitsOf(der.parseDer(value), 'keyUsage');
 }
 
+/** The purposes as object identifiers. Throws `certificate_invalid`. */
 export function readExtendedKeyUsage(value: Uint8Array): Set<string> {
   const purposes = der.elementsOf(der.parseDer(value), der.tags.sequence, 'extendedKeyUsage');
   return new Set(purposes.map((purpose) => der.oidOf(purpose, 'a purpose of extendedKeyUsage')));
 }
 
+/** Throws `certificate_invalid`, also for a name that is not ASCII. */
 export function readSubjectAltNames(value: Uint8Array): SubjectAltNames {
   const names: SubjectAltNames = { uris: [], dns: [], ips: [], others: 0 };
   for (const name of der.elementsOf(der.parseDer(value), der.tags.sequence, 'subjectAltName')) {
@@ -124,10 +136,12 @@ export function readSubjectAltNames(value: Uint8Array): SubjectAltNames {
   return names;
 }
 
+/** Throws `certificate_invalid`. */
 export function readSubjectKeyId(value: Uint8Array): Buffer {
   return der.bytesOf(der.parseDer(value), der.tags.octetString, 'subjectKeyIdentifier');
 }
 
+/** Undefined if the extension has no key id. Throws `certificate_invalid`. */
 export function readAuthorityKeyId(value: Uint8Array): Buffer | undefined {
   const first = der.elementsOf(der.parseDer(value), der.tags.sequence, 'authorityKeyIdentifier')[0];
   return der.isContext(first, 0) ? der.contentOf(first, 'the key id of authorityKeyIdentifier') : undefined;

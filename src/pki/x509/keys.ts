@@ -4,12 +4,14 @@ import * as der from './der.ts';
 import { oids } from './extensions.ts';
 import { writePem } from './pem.ts';
 
+/** A private key in both forms; the public key is derived from it. */
 export interface KeyPair {
   privateKey: KeyObject;
   /** PKCS #8 PEM of the private key: written with mode 0600, never logged, never sent. */
   privateKeyPem: string;
 }
 
+/** A new P-256 key, with an unencrypted PEM. */
 export function generateKey(): KeyPair {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
   return { privateKey, privateKeyPem: writePrivateKey(privateKey) };
@@ -29,6 +31,7 @@ export function readPrivateKey(pem: string, passphrase?: string): KeyObject {
   return key;
 }
 
+/** Whether reading the key needs a passphrase. Recognizes only PKCS #8. */
 export function isEncrypted(pem: string): boolean {
   return pem.includes('BEGIN ENCRYPTED PRIVATE KEY');
 }
@@ -38,6 +41,7 @@ export function writePrivateKey(key: KeyObject, passphrase?: string): string {
   return String(key.export({ type: 'pkcs8', format: 'pem', ...(passphrase !== undefined && { cipher: 'aes-256-cbc', passphrase }) }));
 }
 
+/** For a public or a private key. */
 export function isP256(key: KeyObject): boolean {
   return key.asymmetricKeyType === 'ec' && key.asymmetricKeyDetails?.namedCurve === 'prime256v1';
 }

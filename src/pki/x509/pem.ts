@@ -21,6 +21,7 @@ export function readPem(pem: string, label: string): Buffer[] {
   return blocks;
 }
 
+/** One block with a final newline, so that blocks can be concatenated. `label`: such as `CERTIFICATE`. */
 export function writePem(der: Uint8Array, label: string): string {
   const base64 = Buffer.from(der).toString('base64');
   return `-----BEGIN ${label}-----\n${base64.match(/.{1,64}/g)?.join('\n') ?? ''}\n-----END ${label}-----\n`;

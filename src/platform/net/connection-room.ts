@@ -1,12 +1,14 @@
 // Limits the number of open connections, and shares them fairly between senders.
 // Guarantees: over the limit, the sender with the most connections loses its oldest silent one, or else its oldest.
 
+/** An open connection. The room calls `destroy` if it needs the place. */
 export interface Guest {
   /** It waits for its handshake or for a request. */
   isSilent: boolean;
   destroy(): unknown;
 }
 
+/** Holds at most `max` connections. Callers must call `leave` when a connection closes. */
 export class ConnectionRoom {
   readonly #max: number;
   readonly #senders = new Map<Guest, string>();

@@ -8,6 +8,7 @@ import { contain } from '#platform/exceptions.ts';
 const pingEveryMs = 20_000;
 const mostSilent = 3;
 
+/** Sends pings until the channel closes, and terminates it if nothing arrives for about a minute. */
 export function endSilent(channel: WebSocket): void {
   let silent = 0;
   const heard = (): void => void (silent = 0);

@@ -10,6 +10,7 @@ import { containEach, exceptionCounts } from '#platform/exceptions.ts';
 import { startListening } from './listen.ts';
 import type { Log } from '#platform/ports.ts';
 
+/** The address, and the sources of the three pages. A problem gives the status 503. */
 export interface ServeOptions {
   /** `host:port`, `[v6]:port`, or `:port` for all addresses. */
   listen: string;
@@ -21,6 +22,7 @@ export interface ServeOptions {
   start?: typeof startListening;
 }
 
+/** A server that listens already. */
 export interface HealthServer {
   /** The actual address: for port 0 the kernel chose the port. */
   address: { host: string; port: number };
@@ -47,6 +49,7 @@ export function createRegistry(): Registry {
   return registry;
 }
 
+/** Splits `host:port` or `[v6]:port`; an empty host becomes `::`. Throws `invalid_argument`. */
 export function parseListen(listen: string): { host: string; port: number } {
   const at = listen.lastIndexOf(':');
   const host = listen.slice(0, at).replace(/^\[|\]$/g, '');
@@ -57,6 +60,7 @@ export function parseListen(listen: string): { host: string; port: number } {
   return { host: host === '' ? '::' : host, port };
 }
 
+/** Resolves when the server listens. Rejects with `port_taken`, or `invalid_argument` for a malformed address. */
 export async function serveHealth(options: ServeOptions): Promise<HealthServer> {
   const onRequest = (request: IncomingMessage, response: ServerResponse): unknown => {
     const answer = (status: number, body: string, type = 'text/plain; charset=utf-8'): void => {

@@ -15,6 +15,7 @@ import { ConnectionRoom, type Guest } from './connection-room.ts';
 import { parseListen } from './health-server.ts';
 import { startListening } from './listen.ts';
 
+/** The address, certificate, limits and handlers of a listener. */
 export interface HttpsOptions {
   /** `host:port`; port 0 lets the kernel choose. */
   listen: string;
@@ -34,6 +35,7 @@ export interface HttpsOptions {
   next: string;
 }
 
+/** A server that listens already. */
 export interface HttpsListener {
   /** The actual address: for port 0 the kernel chose the port. */
   address: { host: string; port: number };

@@ -2,6 +2,7 @@
 // Guarantees: limited memory; an address without failures is never limited.
 import type { Clock } from '#platform/ports.ts';
 
+/** The size and refill rate of each address's budget of failures. */
 export interface FailureLimitOptions {
   clock: Clock;
   /** Failures that are handled one by one. */
@@ -18,6 +19,7 @@ interface Failures {
   at: number;
 }
 
+/** A token bucket for each address. It only counts: the caller refuses the request. */
 export class FailureLimit {
   readonly #options: FailureLimitOptions;
   /** Oldest failure first. */

@@ -12,6 +12,7 @@ export async function findBeside(name: string): Promise<string | undefined> {
   return (await findProgram(name, [own])) ?? (await findProgram(name));
 }
 
+/** The path of the first executable with this name; undefined if there is none. An empty entry of PATH is skipped. */
 export async function findProgram(name: string, directories = (process.env['PATH'] ?? '').split(delimiter)): Promise<string | undefined> {
   for (const directory of directories) {
     const path = join(directory, name);

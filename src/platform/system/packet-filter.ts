@@ -74,6 +74,7 @@ export async function trustUser(table: string, uid: number): Promise<void> {
   await run('nft', ['add', 'element', 'inet', table, trustedUsers, `{ ${uid} }`]).catch(() => undefined);
 }
 
+/** A missing table is no error. Rejects with `filter_failed`. */
 export async function removeTable(table: string): Promise<void> {
   const { error } = await run('nft', ['delete', 'table', 'inet', table]);
   if (error !== undefined && !noTable.test(error)) throw failure('nft', error);

@@ -18,6 +18,7 @@ let environmentBuffer: Buffer | undefined;
 /** The title of a process that asks to be replaced begins with this; `ps` shows it too. */
 export const leavingTitle = 'leaving';
 
+/** Fields of /proc/PID/stat. `parent` and `session` are pids. */
 export interface KernelProcess {
   pid: number;
   /** The title, of which the kernel keeps 15 bytes. */
@@ -55,11 +56,13 @@ export function kernelProcess(pid: number): KernelProcess | undefined {
   return { pid, title, startTime: fields[19] ?? '', state: fields[0] ?? '', parent, session, cpuS };
 }
 
+/** False for a zombie, and for another process that has reused the pid. */
 export function isAlive(pid: number, startTime: string): boolean {
   const found = kernelProcess(pid);
   return found?.startTime === startTime && found.state !== 'Z' && found.state !== 'X';
 }
 
+/** A UUID that changes with each boot of the machine. */
 export function bootId(): string {
   return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 }
@@ -175,6 +178,7 @@ const listeners = (pid?: number): KernelListener[] =>
     return state === states.listening ? [{ address: addressOf(address), port: Number.parseInt(port, 16), inode }] : [];
   });
 
+/** The TCP ports with a listener in this network namespace. A port may occur several times. */
 export function listeningPorts(): number[] {
   return listeners().map(({ port }) => port);
 }

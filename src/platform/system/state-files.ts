@@ -5,6 +5,7 @@ import { asPhotonError } from '#model/errors.ts';
 import type { BrokenFile } from '#plan/shared/event.ts';
 import type { Files, Log } from '#platform/ports.ts';
 
+/** `Files` that treats a damaged file as missing, and reports it through `takeBroken`. */
 export interface StateFiles extends Files {
   /** `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have had. */
   readAs<T>(path: string, parse: (text: string) => T | undefined, rebuild?: () => Promise<T | undefined>): Promise<T | undefined>;

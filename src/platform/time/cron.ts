@@ -18,6 +18,7 @@ const nicknames: Readonly<Record<string, string>> = {
 const parsed = new Map<string, Cron | ScheduleProblem>();
 const maxParsed = 10_000;
 
+/** Why a schedule is invalid, in words for its author. */
 export interface ScheduleProblem {
   /** Field of the schedule. */
   field: 'cron' | 'time_zone';

@@ -4,6 +4,7 @@
 /** A slice starts no further task after this. */
 const sliceMs = 2;
 
+/** A queue of synchronous tasks. A single long task still blocks the event loop. */
 export class Slices {
   #waiting: (() => void)[] = [];
   #armed = false;

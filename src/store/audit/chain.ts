@@ -24,6 +24,7 @@ import { guardBytes, limits, operationBytes } from '#store/limits.ts';
 
 export type { Act } from '#plan/security/audit-chain.ts';
 
+/** Writes audited changes for one writer. */
 export interface AuditChain {
   /** Writes the group and the records of its acts, or neither. Concurrent calls share transactions. Never rejects. */
   commit(group: WriteGroup, acts: readonly Act[]): Promise<Outcome>;
@@ -31,6 +32,7 @@ export interface AuditChain {
   close(): Promise<void>;
 }
 
+/** `key`: the private key that signs the records, and so identifies the chain. */
 export interface AuditChainOptions {
   store: Store;
   clusterId: string;
@@ -68,6 +70,7 @@ interface Tip {
   expect: number;
 }
 
+/** Returns at once, without waiting for the store. The caller must call `close`. */
 export function openAuditChain(options: AuditChainOptions): AuditChain {
   return new Chain(options);
 }

@@ -31,6 +31,7 @@ import { EtcdConnection } from './connection.ts';
 import { rangeRequest } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';
 
+/** The users and permissions of one cluster in its store. Calls reject with the `store_*` errors. */
 export interface StoreAccess {
   /** Whether etcd's authentication is on. Needs no permission. */
   isOn(): Promise<boolean>;
@@ -54,6 +55,7 @@ export interface StoreAccess {
   close(): void;
 }
 
+/** Uses a connection of its own. Throws `invalid_config` for unreadable credentials. */
 export function openStoreAccess(clusterId: string, options: StoreOptions): StoreAccess {
   return new EtcdAccess(clusterId, new EtcdConnection(options));
 }

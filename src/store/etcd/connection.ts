@@ -11,6 +11,7 @@ import { isTransient, storeError } from './errors.ts';
 import { validityAdvice, readSecrets, type Secrets } from './credentials.ts';
 import type { StoreOptions } from '#store/options.ts';
 
+/** The name and the time limits of one call, in ms. */
 export interface CallOptions {
   /** Names the call in errors. */
   what: string;
@@ -43,6 +44,7 @@ const pauseMs = { first: 50, most: 1_000 };
 /** How often calls check whether certificates were renewed. */
 const checkEveryMs = 1_000;
 
+/** The constructor throws `invalid_config` for unreadable credentials. The caller must call `close`. */
 export class EtcdConnection {
   readonly #options: StoreOptions;
   #clients: readonly { client: Etcd3; endpoint: string }[];

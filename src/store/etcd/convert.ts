@@ -5,12 +5,14 @@ import type { Guard, KeyValue, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { rangeOf } from '#store/limits.ts';
 
+/** etcd3 returns 64-bit numbers as decimal text. Throws `internal` above 2^53. */
 export function revisionNumber(text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value)) throw new PhotonError('internal', `etcd's revision ${text} is too large for an exact number`);
   return value;
 }
 
+/** Decodes key and value as UTF-8. Throws as `revisionNumber`. */
 export function keyValue(kv: IKeyValue): KeyValue {
   return {
     key: kv.key.toString('utf8'),
@@ -22,11 +24,13 @@ export function keyValue(kv: IKeyValue): KeyValue {
   };
 }
 
+/** The range that `rangeOf` defines for the prefix, as fields of a request. */
 export function rangeRequest(prefix: string): { key: Buffer; range_end?: Buffer } {
   const { start, end } = rangeOf(prefix);
   return { key: Buffer.from(start), ...(end !== undefined && { range_end: Buffer.from(end) }) };
 }
 
+/** The comparison for equality that a transaction needs for this guard. */
 export function compareOf(guard: Guard): ICompare {
   const key = Buffer.from(guard.key);
   const result = CompareResult.Equal;
@@ -35,6 +39,7 @@ export function compareOf(guard: Guard): ICompare {
   return { key, result, target: CompareTarget.Value, value: Buffer.from(guard.value) };
 }
 
+/** The operation of a transaction. A deletion covers one key, never a range. */
 export function requestOf(operation: Operation): IRequestOp {
   const key = Buffer.from(operation.key);
   if (operation.type === 'delete') return { request_delete_range: { key } };

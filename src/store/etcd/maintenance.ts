@@ -5,6 +5,7 @@ import { EtcdConnection } from './connection.ts';
 import { revisionNumber } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';
 
+/** What one member reports about itself. `bytes`: the size of its database file. */
 export interface MemberStatus {
   endpoint: string;
   version: string;
@@ -21,6 +22,7 @@ const quick = { attemptMs: 5000, totalMs: 5000 };
 /** A member rewrites its file and answers nothing until it is done. */
 const defragmentMs = 600_000;
 
+/** Has a connection to each endpoint, so that no other member answers in its place. */
 export class EtcdMaintenance {
   readonly #members: readonly { endpoint: string; connection: EtcdConnection }[];
 

@@ -22,6 +22,7 @@ interface Stream {
   on(event: 'end', handler: () => void): unknown;
 }
 
+/** The watch behind `Store.watch`. It reports failures to `onEnd`. */
 export class EtcdWatch {
   readonly #connection: EtcdConnection;
   readonly #prefix: string;

@@ -4,6 +4,7 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import type { Store, WatchEvent } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 
+/** A running store under test. */
 export interface Subject {
   /** A connection to the store under test. */
   open(): Store;
@@ -33,6 +34,7 @@ class Heard {
 
 const refused = (code: string) => (error: unknown) => error instanceof PhotonError && error.code === code;
 
+/** Registers the suite. `makeSubject` runs once, before its first test. */
 export function describeStore(name: string, makeSubject: () => Promise<Subject>): void {
   describe(`${name} as a store`, () => {
     let subject: Subject;

@@ -28,6 +28,7 @@ export interface MemoryImage {
   kvs: readonly KeyValue[];
 }
 
+/** The data of a `MemoryStore`, without its clients and their faults. */
 export class MemoryServer {
   readonly #clock: Clock;
   readonly #onRevision: () => void;

@@ -34,6 +34,7 @@ export interface Faults {
 
 export const noFaults: Readonly<Faults> = { delayMs: 0, lostAnswers: 0, lostRequests: 0, duplicates: 0, stallMs: 0 };
 
+/** One simulated store. Programs use it through a `MemoryClient`. */
 export class MemoryStore {
   readonly #clock: Clock;
   readonly #server: MemoryServer;
@@ -136,6 +137,7 @@ class Link {
   }
 }
 
+/** One program's connection to a `MemoryStore`, with faults that affect only this program. */
 export class MemoryClient implements Store {
   readonly #link: Link;
   readonly #server: MemoryServer;

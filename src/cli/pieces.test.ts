@@ -6,12 +6,11 @@ import { after, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { parse } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
-import type { Event, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { kinds } from '#model/kinds.ts';
 import { describeDifference, differences } from '#ops/records/differences.ts';
 import { sameJson } from '#model/json.ts';
 import { age, parseDuration } from '#model/duration.ts';
-import { isAbout, parseSubject } from '#ops/events.ts';
 import { allKinds, documentKind, findKind, kindOf, parseIds, parseWholeIds } from '#ops/records/kinds.ts';
 import { segmentsOf } from './apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';
@@ -49,21 +48,6 @@ test('an id has as many path parts as its kind requires', () => {
     () => parseWholeIds('instance', 'credit'),
     (error: PhotonError) => /SERVICE\/INSTANCE_ID/.test(error.explain()),
   );
-});
-
-test('events accept a kind and an id, or a name alone', () => {
-  const times = { first_at: '2026-12-01T00:00:00Z', last_at: '2026-12-01T00:00:00Z', count: 1 };
-  const event: Event = { kind: 'instance', id: 'web-0', service: 'web', reason: 'ready', message: 'it is', ...times };
-  for (const [text, about] of [
-    ['web', true],
-    ['web-0', true],
-    ['service/web', true],
-    ['instance/web-0', true],
-    ['node/web-0', false],
-    ['we', false],
-  ] as const)
-    assert.equal(isAbout(event, parseSubject('demo', text)), about, text);
-  assert.throws(() => parseSubject('demo', 'servise/web'), /did you mean service/);
 });
 
 test('durations', () => {

@@ -160,6 +160,7 @@ test('why gives the same answer for each way to name a record, and suggests the 
     [['wep'], /there is no service\/wep in cluster demo; did you mean web\?/],
     [['node/node-2'], /did you mean node-1\?/],
     [['instance/web-0-aaaaab'], /did you mean web-0-aaaaaa\?/],
+    [['job', 'backup', 'nightly'], /there is no job-run\/backup\/nightly/],
     [['job-run/backup/nightly'], /there is no job-run\/backup\/nightly/],
   ] as const)
     await assert.rejects(ctl(context, 'why', ...args), message);

@@ -9,7 +9,7 @@ import type { Explanation, WhySubject } from '#plan/why/parts.ts';
 import { explain } from '#plan/why/why.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
-import { findKind, kindOf } from './records/kinds.ts';
+import { kindOf } from './records/kinds.ts';
 import { checkExists } from './records/read.ts';
 import { readSnapshot } from './records/snapshot.ts';
 
@@ -39,7 +39,7 @@ function subjectOf(tables: ClusterTables, text: string): WhySubject {
   if (first === '' || rest.includes('')) throw unclear(text);
   if (rest.length === 0) return byName(tables, first);
   // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
-  const kind = first === 'job' && !findKind(first) ? (rest.length === 1 ? 'service' : 'job-run') : kindOf(first);
+  const kind = first === 'job' ? (rest.length === 1 ? 'service' : 'job-run') : kindOf(first);
   if (kind === 'instance') return instanceSubject(tables, rest, text);
   if (kind === 'service' || kind === 'service-status' || kind === 'node' || kind === 'liveness') {
     if (rest.length !== 1) throw unclear(text);

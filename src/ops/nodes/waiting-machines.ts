@@ -15,7 +15,7 @@ import { entryOf, listKind, printable } from '#ops/records/read.ts';
 import { idOf } from '#ops/records/kinds.ts';
 
 /**
- * The machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
+ * The documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only machines
  * whose id, host name, address or key begins with it.
  */
 export async function listPendingMachines(

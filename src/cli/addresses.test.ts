@@ -6,9 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { ClusterMeta } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { ctl, testContext } from './testing/context.ts';
+import { ctl, ctlWith, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { apply } from './commands/apply.ts';
 import { init } from './commands/init.ts';
 
 test('init sets the service range and refuses an invalid one; a manifest without the range keeps it', async (t) => {
@@ -19,7 +18,7 @@ test('init sets the service range and refuses an invalid one; a manifest without
   await assert.rejects(init(context, { ...options, serviceRange: '10.9.0.1/16' }), /\$\.service_range must be an IPv4 network/);
   assert.equal(await init(context, { ...options, serviceRange: '10.9.0.0/16' }), 0);
   const text = JSON.stringify({ kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev', epoch: 1 });
-  await apply(context, { dryRun: false, files: ['-'], stdin: () => Promise.resolve(Buffer.from(text)) });
+  await ctlWith(context, { input: text }, 'apply', '-f', '-');
   const meta = JSON.parse((await context.store.get(keyOf('demo', 'cluster'))).kv?.value ?? '{}') as ClusterMeta;
   assert.deepEqual([meta.epoch, meta.service_range], [1, '10.9.0.0/16']);
 });

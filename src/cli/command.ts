@@ -1,6 +1,5 @@
 // Shared parts of the command line definitions.
-import { Argument, InvalidArgumentError, Option as TypedOption } from '@commander-js/extra-typings';
-import { type Command, Option } from 'commander';
+import { Argument, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/kinds.ts';
 import type { Context, StoreContext } from './context.ts';
@@ -30,7 +29,7 @@ export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
 
 /** `--wait [timeout]`; its value is in milliseconds. */
 export function waitFlag() {
-  return new TypedOption('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
+  return new Option('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));
 }
@@ -38,26 +37,13 @@ export function waitFlag() {
 /** An option with a duration and a default, such as `1h`; its value is in milliseconds. */
 export function durationFlag<Usage extends string>(usage: Usage, description: string, byDefault: string) {
   const parse = (text: string): number => parseDuration(text, usage.split(' ')[0] ?? usage);
-  return new TypedOption(usage, description).argParser(parse).default(parse(byDefault), JSON.stringify(byDefault));
+  return new Option(usage, description).argParser(parse).default(parse(byDefault), JSON.stringify(byDefault));
 }
 
 /** Parses the value of an option that counts something. */
 export function positiveNumber(value: string): number {
   if (!/^[1-9][0-9]{0,8}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 1.');
   return Number(value);
-}
-
-export type Verb = (context: Context, args: string[], options: Record<string, unknown>) => Promise<number>;
-
-/** The store to use if the operator names none. */
-export type StoreOf = (options: Record<string, unknown>) => Promise<ClusterSection | undefined>;
-
-/** Turns a verb into an action for commander. */
-export type Run = (verb: Verb, storeOf?: StoreOf) => (...given: unknown[]) => Promise<void>;
-
-/** Makes a verb that takes the id of one record. */
-export function about(kind: Kind, verb: (context: Context, id: string, options: Record<string, unknown>) => Promise<number>): Verb {
-  return (context, [argument], options) => verb(context, idOf(kind, argument), options);
 }
 
 /** Splits arguments into a kind and its ids. Accepts `service/web` too, as ctl prints it. */
@@ -69,21 +55,4 @@ export function splitKind(kind: string, ids: readonly string[]): { kind: string;
 /** Collects the values of an option that may be given more than once. */
 export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];
-}
-
-/** Options that name compose files, as those of Docker Compose do. */
-export function composeOptions(command: Command): Command {
-  return command
-    .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
-    .option('--env-file <file>', 'file with variables, instead of .env beside the compose file; may be given more than once', collect)
-    .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
-}
-
-export function waitOption(): Option {
-  return new Option('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`);
-}
-
-export function waitMs(value: unknown): { waitMs?: number } {
-  if (value === undefined || value === false) return {};
-  return { waitMs: parseDuration(typeof value === 'string' ? value : defaultWait, '--wait') };
 }

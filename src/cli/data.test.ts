@@ -3,10 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
-import { type TestContext, testContext } from './testing/context.ts';
+import { ctl, ctlWith, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { apply, diff } from './commands/apply.ts';
-import { remove } from './commands/delete.ts';
 
 const run = { image: 'db:1', volumes: [{ source: 'db-data', target: '/data' }] };
 const service = { name: 'db', protocol: 'tcp', ports: { tcp: 5432 }, run };
@@ -27,10 +25,8 @@ async function cluster({ deployed = true } = {}): Promise<TestContext> {
   return context;
 }
 
-const input = (change: object) => ({
-  files: ['-'],
-  stdin: () => Promise.resolve(Buffer.from(JSON.stringify({ kind: 'Service', ...service, ...change }))),
-});
+const input = (change: object) => ({ input: JSON.stringify({ kind: 'Service', ...service, ...change }) });
+const diff = (context: TestContext, stdin: { input: string }): Promise<number> => ctlWith(context, stdin, 'diff', '-f', '-');
 
 test('diff shows where data remains after a scale-down or a volume change, and when it is used again', async () => {
   const notesOn = async (change: object, options?: { deployed: boolean }): Promise<string> => {
@@ -57,13 +53,13 @@ test('diff shows an instance that would wait for data on a cordoned node', async
 
 test('delete shows what remains of a service or a volume', async () => {
   const context = await cluster();
-  assert.equal(await remove(context, 'service', ['db'], { force: false }), 0);
+  assert.equal(await ctl(context, 'delete', 'service', 'db'), 0);
   assert.match(
     context.printed.err,
     /^service\/db: its data is kept, and used if the service is applied again: db\/0 on n1; to start without it/,
   );
   context.printed.err = '';
-  assert.equal(await remove(context, 'volume', ['db/0'], { force: false }), 0);
+  assert.equal(await ctl(context, 'delete', 'volume', 'db/0'), 0);
   assert.match(
     context.printed.err,
     /^volume\/db\/0: the files in db-data stay on n1; the next instance may start elsewhere, without them\n$/,
@@ -74,23 +70,23 @@ test('delete shows that a volume which another service shares still binds the ne
   const context = await cluster();
   const shared = { service: 'backup', slot: '0', node_id: 'n1', sources: ['db-data'], created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'backup', '0'), shared);
-  await remove(context, 'volume', ['db/0'], { force: false });
+  await ctl(context, 'delete', 'volume', 'db/0');
   assert.match(context.printed.err, /still starts there, because backup\/0 has data in the same volume\n$/);
-  await remove(context, 'volume', ['backup/0'], { force: false });
+  await ctl(context, 'delete', 'volume', 'backup/0');
   assert.match(context.printed.err, /the next instance may start elsewhere, without them\n$/);
 });
 
 test('a node with data can be deleted only after its volumes', async () => {
   const context = await cluster();
-  await assert.rejects(remove(context, 'node', ['n1'], { force: false }), /the node has the data of db\/0/);
-  await remove(context, 'volume', ['db/0'], { force: false });
-  assert.equal(await remove(context, 'node', ['n1'], { force: false }), 0);
+  await assert.rejects(ctl(context, 'delete', 'node', 'n1'), /the node has the data of db\/0/);
+  await ctl(context, 'delete', 'volume', 'db/0');
+  assert.equal(await ctl(context, 'delete', 'node', 'n1'), 0);
 });
 
 test('apply refuses two instances on one volume, and writes nothing', async () => {
   const context = await cluster();
   const before = context.memory.revision;
-  const refused = apply(context, { ...input({ update: { order: 'start-first' } }), dryRun: false });
+  const refused = ctlWith(context, input({ update: { order: 'start-first' } }), 'apply', '-f', '-');
   await assert.rejects(refused, (thrown) => {
     assert.ok(thrown instanceof PhotonError);
     assert.match(thrown.explain(), /\$\.update\.order must not be start-first with the writable volume db-data/);

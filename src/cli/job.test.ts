@@ -5,15 +5,14 @@ import { PhotonError } from '#model/errors.ts';
 import type { JobOutput, JobRun, Service } from '#model/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { exitCodeOfRun, newOutput, runProgress } from './commands/job/progress.ts';
-import { parseManifests } from './apply/manifest.ts';
+import { newOutput, runProgress } from '#ops/jobs/progress.ts';
+import { parseManifests } from '#ops/apply/manifest.ts';
 import { printable } from '#ops/records/read.ts';
 import { renderData } from '#cli/output/result.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { listJobs, runJob, stopRun } from './commands/job/index.ts';
-import { jobLogs } from './commands/job/logs.ts';
-import { planChanges, writeChanges } from './apply/write.ts';
+import { exitCodeOfRun } from './commands/job.ts';
+import { planChanges, writeChanges } from '#ops/apply/write.ts';
 
 const job: Service = { name: 'report', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'report:1' } };
 const serviceKey = keyOf('demo', 'service', 'report');
@@ -58,7 +57,7 @@ test('run waits for the end, shows the progress, and returns the exit code of th
     [{ state: 'stopped', ending: 'stopped', message: 'stopped by the operator' }, 130],
   ] as [Partial<JobRun>, number][]) {
     const context = await contextWithJob();
-    const running = runJob(context, 'report', { detach: false });
+    const running = ctl(context, 'job', 'run', 'report');
     await context.clock.advance(500);
     await advance(context, { state: 'running', tasks, ...times });
     await context.clock.advance(500);
@@ -74,7 +73,7 @@ test('run waits for the end, shows the progress, and returns the exit code of th
 
 test('run prints data on stdout and progress on stderr; --detach does not wait; after a timeout the run continues', async () => {
   const context = await contextWithJob({ output: 'json' });
-  const running = runJob(context, 'report', { detach: false });
+  const running = ctl(context, 'job', 'run', 'report');
   await context.clock.advance(500);
   await advance(context, { state: 'succeeded', exit_code: 0, tasks: [{ index: 0, state: 'succeeded', attempts: 1 }], ...times });
   assert.equal(await settle(context, running), 0);
@@ -82,41 +81,41 @@ test('run prints data on stdout and progress on stderr; --detach does not wait; 
   assert.match(context.printed.err, /created/);
 
   const detached = await contextWithJob();
-  assert.equal(await runJob(detached, 'report', { detach: true }), 0);
+  assert.equal(await ctl(detached, 'job', 'run', 'report', '--detach'), 0);
   assert.match(detached.printed.out, /^job-run\/report\/report-[0-9a-f-]+ created\n$/);
 
   const late = await contextWithJob();
-  assert.equal(await settle(late, runJob(late, 'report', { detach: false, waitMs: 5000 })), 3);
+  assert.equal(await settle(late, ctl(late, 'job', 'run', 'report', '--wait', '5s')), 3);
   assert.match(late.printed.err, /timed out after 5s.*the run continues/s);
   assert.equal((await runsOf(late))[0]?.run.desired, 'running');
 });
 
 test('a run that is deleted during the wait is a failure; a service that is not a job has no runs', async () => {
   const context = await contextWithJob();
-  const running = runJob(context, 'report', { detach: false });
+  const running = ctl(context, 'job', 'run', 'report');
   await context.clock.advance(500);
   const [one] = await runsOf(context);
   await context.store.transact([], [{ type: 'delete', key: one?.key ?? '' }]);
   assert.equal(await settle(context, running), 1);
   await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', ports: { http: 80 }, protocol: 'http', run: { image: 'x' } });
-  await assert.rejects(runJob(context, 'web', { detach: true }), { code: 'unsupported', exitCode: 2 });
-  await assert.rejects(listJobs(context, 'web'), { code: 'unsupported' });
+  await assert.rejects(ctl(context, 'job', 'run', 'web', '--detach'), { code: 'unsupported', exitCode: 2 });
+  await assert.rejects(ctl(context, 'job', 'list', 'web'), { code: 'unsupported' });
   assert.equal((await runsOf(context)).length, 0);
 });
 
 test('stop requests the end once, accepts the id of the run alone, and waits', async () => {
   const context = await contextWithJob();
-  await runJob(context, 'report', { detach: true });
+  await ctl(context, 'job', 'run', 'report', '--detach');
   const [one] = await runsOf(context);
   const id = one?.run.run_id ?? '';
-  const stopping = stopRun(context, id, { waitMs: 60_000 });
+  const stopping = ctl(context, 'job', 'stop', id, '--wait', '60s');
   await context.clock.advance(500);
   await advance(context, { state: 'stopped', ending: 'stopped', ended_at: times.ended_at });
   assert.equal(await settle(context, stopping), 0);
   assert.equal((await runsOf(context))[0]?.run.desired, 'stopped');
-  assert.equal(await stopRun(context, `report/${id}`, {}), 0);
+  assert.equal(await ctl(context, 'job', 'stop', `report/${id}`), 0);
   assert.match(context.printed.out, /has ended or is being stopped already\n$/);
-  await assert.rejects(stopRun(context, 'nope', {}), { code: 'not_found' });
+  await assert.rejects(ctl(context, 'job', 'stop', 'nope'), { code: 'not_found' });
 });
 
 test('list shows all jobs with schedule and last run, or the runs of one job, newest first', async () => {
@@ -150,13 +149,13 @@ test('list shows all jobs with schedule and last run, or the runs of one job, ne
     tasks,
     ended_at: undefined,
   });
-  assert.equal(await listJobs(context, undefined), 0);
+  assert.equal(await ctl(context, 'job', 'list'), 0);
   assert.match(
     context.printed.out,
     /^JOB .*\nreport +30 2 \* \* \* Europe\/Berlin +1 +a-second +running +24h? .*2026-12-02T01:30:00.000Z\n$/,
   );
   context.printed.out = '';
-  await listJobs(context, 'report');
+  await ctl(context, 'job', 'list', 'report');
   assert.match(context.printed.out, /\na-second +running +0\/1 succeeded, 1 running.*\nfirst +succeeded.*4s/);
   context.printed.out = '';
   await ctl(context, 'get', 'jobs');
@@ -180,26 +179,26 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
   const run: JobRun = { service: 'report', run_id: 'r', trigger: 'operator', created_at: '2026-12-01T00:00:00Z', state: 'running', tasks };
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
-  assert.equal(await jobLogs(context, 'r', { follow: false }), 0);
+  assert.equal(await ctl(context, 'job', 'logs', 'r'), 0);
   assert.deepEqual(context.printed, { out: '', err: 'no output yet\n' });
   await putAs(context, outputKey('0'), output);
   await putAs(context, outputKey('0', 'n2'), { ...output, node_id: 'n2', attempt: 9, text: 'from a node without this task' });
-  await jobLogs(context, 'r', { follow: false });
+  await ctl(context, 'job', 'logs', 'r');
   assert.equal(context.printed.out, 'one\ntwo\n');
   await putAs(context, runKey, { ...run, tasks: [...(tasks ?? []), { index: 1, state: 'running', attempts: 1, node_id: 'n1' }] });
   await putAs(context, outputKey('1'), { ...output, task: '1', text: 'other', cut: true });
   context.printed.out = '';
-  await jobLogs(context, 'report/r', { follow: false });
+  await ctl(context, 'job', 'logs', 'report/r');
   assert.equal(context.printed.out, '[0] one\n[0] two\n[1] other\n');
   assert.match(context.printed.err, /task 1: earlier output is missing/);
   context.printed.out = '';
-  await jobLogs(context, 'r', { follow: false, task: 1 });
+  await ctl(context, 'job', 'logs', 'r', '--task', '1');
   assert.equal(context.printed.out, 'other\n');
-  await assert.rejects(jobLogs(context, 'r', { follow: false, task: 5 }), { code: 'invalid_argument' });
+  await assert.rejects(ctl(context, 'job', 'logs', 'r', '--task', '5'), { code: 'invalid_argument' });
   await putAs(context, keyOf('demo', 'job-run', 'report', 'a'), { ...run, run_id: 'a' });
   await putAs(context, keyOf('demo', 'job-output', 'report', 'a', '0'), { ...output, run_id: 'a', text: 'newest' });
   context.printed.out = '';
-  for (const name of ['report', 'job/report']) await jobLogs(context, name, { follow: false });
+  for (const name of ['report', 'job/report']) await ctl(context, 'job', 'logs', name);
   assert.equal(context.printed.out, 'newest\nnewest\n');
   assert.match(context.printed.err, /the newest run: job-run\/report\/a\n$/);
 });
@@ -210,7 +209,7 @@ test('logs -f prints new output once, and ends with the run', async () => {
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
   await putAs(context, outputKey('0'), output);
-  const following = jobLogs(context, 'r', { follow: true });
+  const following = ctl(context, 'job', 'logs', 'r', '-f');
   await context.clock.advance(500);
   await putAs(context, outputKey('0'), { ...output, text: 'one\ntwo\nthree\n' });
   await context.clock.advance(500);
@@ -241,17 +240,17 @@ test('kind Job: omitted fields get defaults, and the printed document can be app
   const text = 'kind: Job\nname: report\nrun: { image: "report:1" }\nschedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }\n';
   const apply = async (source: string): Promise<string[]> =>
     (await writeChanges(context, await planChanges(context, parseManifests([{ file: 'f', text: source }], { clusterId: 'demo' })))).map(
-      ({ change, status }) => `${change.verdict} ${status}`,
+      ({ action }) => action,
     );
-  assert.deepEqual(await apply(text), ['create done']);
+  assert.deepEqual(await apply(text), ['created']);
   const { kv } = await context.store.get(serviceKey);
   assert.deepEqual(JSON.parse(kv?.value ?? ''), { ...job, schedule: { cron: '30 2 * * *', time_zone: 'Europe/Berlin' } });
   const found = kv && parseEntry('demo', kv);
   assert.ok(found);
   const document = printable(found);
   assert.equal(document['kind'], 'Job');
-  assert.deepEqual(await apply(renderData('yaml', document)), ['unchanged done']);
-  assert.deepEqual(await apply(renderData('json', document)), ['unchanged done']);
+  assert.deepEqual(await apply(renderData('yaml', document)), ['unchanged']);
+  assert.deepEqual(await apply(renderData('json', document)), ['unchanged']);
   // The text of the record in the store, as an input for put.
   const [raw] = parseManifests([{ file: 'f', text: kv?.value ?? '' }], { clusterId: 'demo', expected: { kind: 'service' } });
   assert.equal((raw?.record as Service | undefined)?.kind, 'job');

@@ -4,10 +4,10 @@ import { PhotonError } from '#model/errors.ts';
 import type { Condition, Node, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { parseManifests } from './apply/manifest.ts';
+import { parseManifests } from '#ops/apply/manifest.ts';
 import { ctl, type TestContext, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { planChanges } from './apply/write.ts';
+import { planChanges } from '#ops/apply/write.ts';
 
 const nodeKey = keyOf('demo', 'node', 'n');
 const since = '2026-12-01T00:00:00Z';

@@ -12,12 +12,12 @@ import { describeDifference, differences } from '#ops/records/differences.ts';
 import { sameJson } from '#model/json.ts';
 import { age, parseDuration } from '#model/duration.ts';
 import { allKinds, documentKind, findKind, kindOf, parseIds, parseWholeIds } from '#ops/records/kinds.ts';
-import { segmentsOf } from './apply/manifest.ts';
+import { segmentsOf } from '#ops/apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { renderData } from '#cli/output/result.ts';
 import { renderTable, visible } from './output/table.ts';
-import { mergeEdit } from './commands/edit.ts';
+import { mergeEdit } from '#ops/apply/edit.ts';
 import { runHere } from './testing/run.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'photoncloud-cli-'));

@@ -3,7 +3,7 @@
 // after the verb.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Command, CommanderError, Option } from '@commander-js/extra-typings';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -14,33 +14,31 @@ import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
 import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
-import { allKinds, idOf } from '#ops/records/kinds.ts';
+import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
 import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
-import { type Action, about, collect, composeOptions, type Run, splitKind, type StoreAction, waitMs, waitOption } from './command.ts';
-import { apply, diff } from './commands/apply.ts';
+import type { Action, StoreAction } from './command.ts';
+import { addApplyCommands } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
-import type { ComposeOptions } from './commands/compose.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
-import { remove } from './commands/delete.ts';
+import { addDeleteCommand } from './commands/delete.ts';
 import { addDescribeCommand } from './commands/describe.ts';
 import { addDoctorCommand } from './commands/doctor/index.ts';
-import { edit } from './commands/edit.ts';
+import { addEditCommand } from './commands/edit.ts';
 import { addEventsCommand } from './commands/events.ts';
 import { addGetCommand } from './commands/get.ts';
 import { addInitCommand } from './commands/init.ts';
-import { listJobs, runJob, stopRun } from './commands/job/index.ts';
-import { jobLogs } from './commands/job/logs.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
-import { put } from './commands/put.ts';
+import { addJobCommands } from './commands/job.ts';
+import { addComposeCommands } from './commands/compose.ts';
+import { addPutCommand } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
-import type { Command as TypedCommand } from '@commander-js/extra-typings';
-import { addStackVerbs } from './commands/stack/index.ts';
+import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top/index.ts';
 import { addVolumeCommands } from './commands/volume.ts';
@@ -132,21 +130,13 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   return over(connectionOf(settings, env));
 }
 
-function revision(value: string): number {
-  const number = Number(value);
-  if (!/^[0-9]+$/.test(value) || !Number.isSafeInteger(number))
-    throw new InvalidArgumentError('Expected a mod_revision, as printed by get -o json.');
-  return number;
-}
-
 /** Wrappers that open the store for a verb, run it and close the store; `ran` gets the exit code. */
-function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; run: Run; storeAction: StoreAction } {
-  const argumentsOf = (command: Command): string[] => command.processedArgs.flat().filter((one): one is string => one !== undefined);
+function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
   const action: Action =
     (verb, storeOf) =>
     async (...given) => {
       const command = given.at(-1) as Command;
-      const context = await open(command.optsWithGlobals<GlobalFlags>(), host, await storeOf?.(...given));
+      const context = await open(command.optsWithGlobals(), host, await storeOf?.(...given));
       try {
         ran(await verb(context, ...given));
       } catch (thrown) {
@@ -156,16 +146,11 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  const run: Run = (verb, storeOf) =>
-    action<unknown[]>(
-      (context, ...given) => verb(context, argumentsOf(given.at(-1) as Command), (given.at(-1) as Command).opts()),
-      async (...given) => storeOf?.((given.at(-1) as Command).opts()),
-    );
   const storeAction: StoreAction =
     (verb) =>
     async (...given) => {
       const command = given.at(-1) as Command;
-      const context = await openStore(command.optsWithGlobals<GlobalFlags>(), host);
+      const context = await openStore(command.optsWithGlobals(), host);
       try {
         ran(await verb(context, ...given));
       } catch (thrown) {
@@ -174,7 +159,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  return { action, run, storeAction };
+  return { action, storeAction };
 }
 
 /** Defines the program with its verbs; `ran` gets the exit code. */
@@ -201,164 +186,43 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
       'after',
       `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
     );
-  const { action, run, storeAction } = runners(host, open, ran);
-  const typed = program as unknown as TypedCommand;
-  addGetCommand(typed, action);
-  addWatchCommand(typed, action);
-  addDescribeCommand(typed, action);
-  addRecordVerbs(program, run, host);
-  addManifestVerbs(program, run, host);
-  addRolloutCommands(program as unknown as TypedCommand, action);
+  const { action, storeAction } = runners(host, open, ran);
+  addGetCommand(program, action);
+  addWatchCommand(program, action);
+  addDescribeCommand(program, action);
+  addPutCommand(program, action, host.stdin);
+  addDeleteCommand(program, action);
+  addEditCommand(program, action, host.env);
+  addApplyCommands(program, action, host.stdin);
+  addRolloutCommands(program, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
-  addNodeCommands(program as unknown as TypedCommand, action, () =>
-    become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))),
-  );
-  addAuditCommands(typed, action);
-  addLogsCommand(program as unknown as TypedCommand, action);
-  addPortForwardCommand(program as unknown as TypedCommand, action);
-  addTopCommand(program as unknown as TypedCommand, action);
-  addVolumeCommands(program as unknown as TypedCommand, action);
-  addDebugCommand(program as unknown as TypedCommand, action, host);
-  addJobVerbs(program, run);
-  addCertCommands(program as unknown as TypedCommand, action, host.env);
-  addInitCommand(program as unknown as TypedCommand, action, host.env);
-  addStatusCommand(typed, action);
-  addWhyCommand(typed, action);
-  addEventsCommand(typed, action);
-  addPolicyCommands(typed, action, host.env);
-  addMeshCommands(typed, action, host.env);
-  addDoctorCommand(typed, action, host.env);
-  addStoreCommands(program as unknown as TypedCommand, action, storeAction, host.env);
-  addComposeVerbs(program, host, ran);
-  addStackVerbs(program, run, host);
-  addCompletionCommands(program as unknown as TypedCommand, {
+  addNodeCommands(program, action, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addAuditCommands(program, action);
+  addLogsCommand(program, action);
+  addPortForwardCommand(program, action);
+  addTopCommand(program, action);
+  addVolumeCommands(program, action);
+  addDebugCommand(program, action, host);
+  addJobCommands(program, action);
+  addCertCommands(program, action, host.env);
+  addInitCommand(program, action, host.env);
+  addStatusCommand(program, action);
+  addWhyCommand(program, action);
+  addEventsCommand(program, action);
+  addPolicyCommands(program, action, host.env);
+  addMeshCommands(program, action, host.env);
+  addDoctorCommand(program, action, host.env);
+  addStoreCommands(program, action, storeAction, host.env);
+  addComposeCommands(program, host, ran);
+  addStackCommands(program, action, host.env);
+  addCompletionCommands(program, {
     ...host,
     open: (flags) => openStore(flags, host),
-    parser: () =>
-      build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran) as unknown as TypedCommand,
+    parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
-  addDevCommand(program as unknown as TypedCommand, host, ran);
+  addDevCommand(program, host, ran);
   return program;
-}
-
-function addComposeVerbs(program: Command, { env, terminal }: Host, ran: (code: number) => void): void {
-  composeOptions(
-    program
-      .command('compose')
-      .description('use compose files')
-      .command('convert')
-      .description('print the records for compose files, for apply; needs no store'),
-  )
-    .option('--stack <name>', 'print the records that stack deploy NAME would write')
-    .addOption(
-      new Option(
-        '--environment <name>',
-        'also print the policies that let the services call each other in a cluster of this environment',
-      ).choices(['dev', 'stg', 'prod', 'test']),
-    )
-    .action(async (options: ComposeOptions, command: Command) => {
-      const { convert } = await import('./commands/compose.ts');
-      ran(await convert(options, { env, output: command.optsWithGlobals<GlobalFlags>().output, terminal }));
-    });
-}
-
-function addRecordVerbs(program: Command, run: Run, { env, stdin }: Host): void {
-  program
-    .command('put <kind> [id]')
-    .description('write one record, from a file or stdin')
-    .option('-f, --file <file>', 'JSON or YAML', '-')
-    .option('--expect <mod_revision>', 'fail if the record has changed since this revision', revision)
-    .option('--force', 'write the record exactly as given, including fields and kinds of controllers and agents', false)
-    .action(
-      run((context, [kind = '', id], { file, expect, force }) =>
-        put(context, kind, id, { file: String(file), force: force === true, stdin, ...(typeof expect === 'number' && { expect }) }),
-      ),
-    );
-  program
-    .command('delete <kind> [ids...]')
-    .description('delete records')
-    .option('--force', 'also delete records of controllers and agents, and records that the cluster still needs', false)
-    .addOption(waitOption())
-    .action(
-      run((context, [name = '', ...rest], { force, wait }) => {
-        const { kind, ids } = splitKind(name, rest);
-        return remove(context, kind, ids, { force: force === true, ...waitMs(wait) });
-      }),
-    );
-  program
-    .command('edit <kind> [id]')
-    .description('edit a record in $EDITOR')
-    .option('--force', 'also edit records of controllers and agents', false)
-    .action(
-      run((context, [name = '', ...rest], { force }) => {
-        const {
-          kind,
-          ids: [id],
-        } = splitKind(name, rest);
-        return edit(context, kind, id, { force: force === true, editor: env['VISUAL'] || env['EDITOR'] || 'vi' });
-      }),
-    );
-}
-
-function addManifestVerbs(program: Command, run: Run, { stdin }: Host): void {
-  const files = (options: Record<string, unknown>) => ({ files: options['file'] as string[], stdin });
-  const fileOption = (): Option =>
-    new Option('-f, --file <file>', 'file, directory, or - for stdin; may be given more than once')
-      .argParser(collect)
-      .makeOptionMandatory();
-  program
-    .command('apply')
-    .description('create or update records from YAML or JSON documents: {kind: Service, ...fields}')
-    .addOption(fileOption())
-    .option('--dry-run', 'show the changes without writing them', false)
-    .addOption(waitOption())
-    .action(
-      run((context, _args, options) =>
-        apply(context, { ...files(options), dryRun: options['dryRun'] === true, ...waitMs(options['wait']) }),
-      ),
-    );
-  program
-    .command('diff')
-    .description('show what apply would change, and what the controller would then do')
-    .addOption(fileOption())
-    .action(run((context, _args, options) => diff(context, files(options))));
-}
-
-function wholeNumber(value: string): number {
-  if (!/^[0-9]{1,4}$/.test(value)) throw new InvalidArgumentError('Expected the number of a task, from 0.');
-  return Number(value);
-}
-
-function addJobVerbs(program: Command, run: Run): void {
-  const job = program.command('job').description('start, list and stop runs of jobs, and show their output');
-  job
-    .command('run <job>')
-    .description('start a run and wait for its end; exit code: that of the failed task, 124 deadline, 125 unknown, 130 stopped')
-    .option('--detach', 'do not wait', false)
-    .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default')
-    .action(
-      run(about('service', (context, name, { detach, wait }) => runJob(context, name, { detach: detach === true, ...waitMs(wait) }))),
-    );
-  job
-    .command('list [job]')
-    .description('list all jobs, or the runs of one job')
-    .action(run((context, [name]) => listJobs(context, name === undefined ? undefined : idOf('service', name))));
-  job
-    .command('logs <run>')
-    .description('print the last output of a run, or of the newest run of a job')
-    .option('--task <number>', 'print only the output of this task', wholeNumber)
-    .option('-f, --follow', 'also print new output, until the run has ended', false)
-    .action(
-      run((context, [name = ''], { task, follow }) =>
-        jobLogs(context, name, { follow: follow === true, ...(typeof task === 'number' && { task }) }),
-      ),
-    );
-  job
-    .command('stop <run>')
-    .description('stop a run')
-    .addOption(waitOption())
-    .action(run((context, [name = ''], { wait }) => stopRun(context, name, waitMs(wait))));
 }
 
 /** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */

@@ -8,7 +8,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { checkModel } from './check.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
-import type { Variables } from './file/interpolate.ts';
+import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
@@ -100,7 +100,7 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
   const application = { files: names, from, directory, variables: known };
   const own = input.stack ?? (known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? ''));
   const name = own.toLowerCase().replaceAll(/^[_-]+|[^a-z0-9_-]/g, '') || 'default';
-  const variables = new Map([...known, ['COMPOSE_PROJECT_NAME', name]]);
+  const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
   const all = loader.load({ ...application, variables });
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
   const model = withProfiles(all, enabled);

@@ -2,6 +2,9 @@
 // Input, progress and results are plain data. An operation never prints, knows no exit code and reads no local file.
 
 // Writing records
+export { applyDocuments, diffDocuments, putRecord } from './apply/apply.ts';
+export { readForEdit, writeEdit } from './apply/edit.ts';
+export { deleteRecords } from './records/delete.ts';
 
 // Reading records
 export { followEvents, listEvents } from './events.ts';
@@ -19,6 +22,13 @@ export { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutSta
 export { waitGone, waitServices } from './wait/services.ts';
 
 // Jobs and stacks
+export { listJobs, listRuns } from './jobs/list.ts';
+export { followJobOutput, readJobOutput } from './jobs/output.ts';
+export { runJob, stopRun, waitRun } from './jobs/runs.ts';
+export { convertBundle } from './stacks/convert.ts';
+export { deleteStack } from './stacks/delete.ts';
+export { deployStack, diffStack, waitDeployed } from './stacks/deploy.ts';
+export { listStacks, stackStatus } from './stacks/list.ts';
 
 // Nodes and certificates
 export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';

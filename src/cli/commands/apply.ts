@@ -1,59 +1,64 @@
 // apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews the changes.
-import type { Change } from '#cli/apply/change.ts';
+import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { progressContext } from '#cli/output/result.ts';
+import { applyDocuments, diffDocuments } from '#ops/apply/apply.ts';
+import type { Source } from '#ops/apply/manifest.ts';
+import { waitServices } from '#ops/wait/services.ts';
+import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { type Manifest, parseManifests, readSources } from '#cli/apply/manifest.ts';
-import { previewChanges } from '#cli/apply/preview.ts';
-import { printPreview, printWritten } from '#cli/apply/print-result.ts';
-import { waitServices } from '#cli/apply/wait.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { exitCodeOf, printPreview, printWritten } from '#cli/output/written.ts';
+import { readSources } from '#cli/sources.ts';
 import { printFailedOutput } from './logs/last-output.ts';
-import { checkCluster, exitCodeOf, planChanges, writeChanges } from '#cli/apply/write.ts';
 
-export interface ApplyOptions {
-  files: readonly string[];
-  stdin: () => Promise<Uint8Array>;
-  dryRun: boolean;
-  /** Longest time to wait; absent: do not wait. */
-  waitMs?: number;
+/** Adds `apply` and `diff`. */
+export function addApplyCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  const fileOption = () =>
+    new Option('-f, --file <file>', 'file, directory, or - for stdin; may be given more than once')
+      .argParser(collect)
+      .makeOptionMandatory();
+  const read = async (files: readonly string[]): Promise<Source[]> => {
+    const sources = [];
+    for (const file of files) sources.push(...(await readSources(file, stdin)));
+    return sources;
+  };
+  program
+    .command('apply')
+    .description('create or update records from YAML or JSON documents: {kind: Service, ...fields}')
+    .addOption(fileOption())
+    .option('--dry-run', 'show the changes without writing them', false)
+    .addOption(waitFlag())
+    .action(
+      action(async (context, { dryRun, file, wait }) => {
+        const sources = await read(file);
+        if (!dryRun) return apply(context, sources, wait);
+        printPreview(context, await diffDocuments(context, { sources }));
+        return exitCodes.done;
+      }),
+    );
+  program
+    .command('diff')
+    .description('show what apply would change, and what the controller would then do')
+    .addOption(fileOption())
+    .action(
+      action(async (context, { file }) => {
+        const preview = await diffDocuments(context, { sources: await read(file) });
+        printPreview(context, preview);
+        return preview.changes.every((change) => change.action === 'unchanged') ? exitCodes.done : exitCodes.failed;
+      }),
+    );
 }
 
-async function manifestsOf(context: Context, { files, stdin }: Pick<ApplyOptions, 'files' | 'stdin'>): Promise<Manifest[]> {
-  const sources = [];
-  for (const file of files) sources.push(...(await readSources(file, stdin)));
-  return parseManifests(sources, { clusterId: context.clusterId });
-}
-
-/** Writes the records of the documents. Checks all of them before the first write. */
-export async function apply(context: Context, options: ApplyOptions): Promise<number> {
-  const changes = await planChanges(context, await manifestsOf(context, options));
-  await checkCluster(context, changes);
-  if (options.dryRun) {
-    printPreview(context, changes, await previewChanges(context, changes));
-    return exitCodes.done;
-  }
-  const written = await writeChanges(context, changes);
+async function apply(context: Context, sources: readonly Source[], timeoutMs?: number): Promise<number> {
+  const written = await applyDocuments(context, { sources });
   printWritten(context, written);
   const code = exitCodeOf(written);
-  if (code !== exitCodes.done || options.waitMs === undefined) return code;
-  const targets = written.flatMap((one) =>
-    one.status === 'done' && isService(one.change) ? [{ service: one.change.manifest.ids[0] ?? '', modRevision: one.modRevision }] : [],
+  const targets = written.flatMap(({ id, kind, mod_revision: modRevision = 0 }) =>
+    kind === 'service' ? [{ service: id, modRevision }] : [],
   );
-  if (targets.length === 0) return exitCodes.done;
-  const ended = await waitServices(progressContext(context), targets, options.waitMs);
+  if (code !== exitCodes.done || timeoutMs === undefined || targets.length === 0) return code;
+  const ended = await showWait(context, waitServices(context, { targets, timeoutMs }), timeoutMs);
   if (ended === exitCodes.failed || ended === exitCodes.timedOut)
     for (const { service } of targets) await printFailedOutput(context, service);
   return ended;
-}
-
-function isService(change: Change): boolean {
-  return change.manifest.kind === 'service';
-}
-
-/** Prints what apply would change and the controller's next actions. Returns 1 if there is a difference. */
-export async function diff(context: Context, options: Pick<ApplyOptions, 'files' | 'stdin'>): Promise<number> {
-  const changes = await planChanges(context, await manifestsOf(context, options));
-  await checkCluster(context, changes);
-  printPreview(context, changes, await previewChanges(context, changes));
-  return changes.every(({ verdict }) => verdict === 'unchanged') ? exitCodes.done : exitCodes.failed;
 }

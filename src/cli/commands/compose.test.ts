@@ -7,8 +7,9 @@ import { join, resolve } from 'node:path';
 import { after, test } from 'node:test';
 import { convertCompose } from '#compose/convert.ts';
 import { describeFinding } from '#compose/file/findings.ts';
-import { parseManifests } from '#cli/apply/manifest.ts';
-import { localFiles } from './compose.ts';
+import { parseManifests } from '#ops/apply/manifest.ts';
+import { inputOf, packBundle } from '#compose/bundle.ts';
+import { readLocal } from '#cli/compose-bundle.ts';
 import { runHere } from '#cli/testing/run.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-compose-'));
@@ -65,16 +66,10 @@ for (const [stack, ports] of Object.entries(stacks)) {
   test(`${stack} is converted as it is`, () => {
     const from = resolve('examples/compose', stack);
     const images = new Map<string, number[]>();
-    const input = {
-      names: stack === 'plausible' ? ['compose.yaml', 'compose.override.yaml'] : ['compose.yaml'],
-      from,
-      envFiles: [],
-      variables: new Map<string, string>(),
-      profiles: [],
-      files: localFiles,
-      exposed: images,
-      environment: 'prod' as const,
-    };
+    const names = stack === 'plausible' ? ['compose.yaml', 'compose.override.yaml'] : ['compose.yaml'];
+    const machine = { home: '/home/anna', variables: new Map<string, string>(), read: readLocal };
+    const { bundle } = packBundle({ names, directory: from, env_files: [], profiles: [] }, machine, undefined);
+    const input = { ...inputOf(bundle), exposed: images, environment: 'prod' as const };
     for (const image of convertCompose(input).unknownPorts)
       images.set(image, Object.entries(exposed).find(([part]) => image.includes(part))?.[1] ?? []);
     const { findings, policies, services } = convertCompose(input);

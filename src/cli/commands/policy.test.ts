@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { parseManifests } from '#cli/apply/manifest.ts';
-import { planChanges } from '#cli/apply/write.ts';
+import { parseManifests } from '#ops/apply/manifest.ts';
+import { planChanges } from '#ops/apply/write.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
 

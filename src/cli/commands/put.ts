@@ -1,41 +1,33 @@
 // put KIND [ID] -f FILE|-: writes one record.
-import { PhotonError } from '#model/errors.ts';
-import { kinds } from '#model/kinds.ts';
-import type { Context } from '#cli/context.ts';
-import { isOperatorKind, kindOf, parseWholeIds, writerOf } from '#ops/records/kinds.ts';
-import { parseManifests, readSources } from '#cli/apply/manifest.ts';
-import { printWritten } from '#cli/apply/print-result.ts';
-import { checkCluster, exitCodeOf, planChanges, writeChanges } from '#cli/apply/write.ts';
+import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import { putRecord } from '#ops/apply/apply.ts';
+import { writableKind } from '#ops/records/kinds.ts';
+import type { Action } from '#cli/command.ts';
+import { exitCodeOf, printWritten } from '#cli/output/written.ts';
+import { readSources } from '#cli/sources.ts';
 
-export interface PutOptions {
-  file: string;
-  force: boolean;
-  expect?: number;
-  stdin: () => Promise<Uint8Array>;
+function revision(value: string): number {
+  const number = Number(value);
+  if (!/^[0-9]+$/.test(value) || !Number.isSafeInteger(number))
+    throw new InvalidArgumentError('Expected a mod_revision, as printed by get -o json.');
+  return number;
 }
 
-/** Writes one record. With `force`, writes it exactly as given, including kinds and fields of controllers and agents. */
-export async function put(context: Context, kindName: string, id: string | undefined, options: PutOptions): Promise<number> {
-  const kind = kindOf(kindName);
-  if (!isOperatorKind(kind) && !options.force) {
-    throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}`, {
-      where: kind,
-      next: 'To write it anyway, use --force',
-    });
-  }
-  const sources = await readSources(options.file, options.stdin);
-  const expected = { kind, ...(id !== undefined && { ids: parseWholeIds(kind, id) }) };
-  const manifests = parseManifests(sources, { clusterId: context.clusterId, expected, anyKind: true });
-  const [manifest] = manifests;
-  if (!manifest || manifests.length > 1) {
-    throw new PhotonError('invalid_argument', `put writes one record; found ${manifests.length}`, {
-      next: 'To write several records, use apply',
-    });
-  }
-  const guarded = options.expect === undefined ? manifest : { ...manifest, readAt: options.expect };
-  const changes = await planChanges(context, [guarded], { whole: options.force });
-  await checkCluster(context, changes);
-  const written = await writeChanges(context, changes);
-  printWritten(context, written);
-  return exitCodeOf(written);
+/** Adds `put`. */
+export function addPutCommand(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+  program
+    .command('put <kind> [id]')
+    .description('write one record, from a file or stdin')
+    .option('-f, --file <file>', 'JSON or YAML', '-')
+    .option('--expect <mod_revision>', 'fail if the record has changed since this revision', revision)
+    .option('--force', 'write the record exactly as given, including fields and kinds of controllers and agents', false)
+    .action(
+      action(async (context, name, id, { expect, file, force }) => {
+        // Refuses a wrong kind before it waits for stdin.
+        const kind = writableKind(name, force, 'write');
+        const written = await putRecord(context, { kind, id, expect, force, sources: await readSources(file, stdin) });
+        printWritten(context, written);
+        return exitCodeOf(written);
+      }),
+    );
 }

@@ -46,12 +46,6 @@ export async function follow<E, R>(operation: AsyncGenerator<E, R>, print: (even
   }
 }
 
-/** Prints for people in any case: to stderr if stdout is JSON or YAML. */
-export function humanContext(context: Context): Context {
-  const progress = progressContext(context);
-  return progress === context ? context : { ...progress, output: 'table' };
-}
-
 /** Sends progress to stderr if stdout is JSON or YAML. */
 export function progressContext(context: Context): Context {
   const { terminal } = context;

@@ -8,7 +8,8 @@ import { clusterId, ModelCluster, serviceOf } from '#plan/cluster/testing/model-
 import { memoryOfRecords } from '#plan/why/why.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
-import { exitCodeOfRun, runProgress } from '#cli/commands/job/progress.ts';
+import { exitCodeOfRun } from '#cli/commands/job.ts';
+import { runProgress } from '#ops/jobs/progress.ts';
 import { ctl, testContext } from './context.ts';
 import { putAs } from '#ops/testing/context.ts';
 

@@ -1,5 +1,5 @@
 // Reads env files: lines of NAME=value, with quotes, comments and variables.
-import { interpolate, type Interpolation } from './interpolate.ts';
+import { interpolate, type Interpolation, overlay } from './interpolate.ts';
 
 const entry =
   /^[^\S\n]*(?:export[^\S\n]+)?([A-Za-z_][\w.-]*)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
@@ -22,7 +22,7 @@ function valueOf(given: string, earlier: ReadonlyMap<string, string>, context: I
   const quote = /^(['"])([^]*)\1$/.exec(text);
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
   const plain = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
-  const variables = new Map([...earlier, ...context.variables]);
+  const variables = overlay(context.variables, earlier);
   const template = plain ?? given.replace(/\s#.*$/, '').trim();
   let isValid = true;
   const refuse = (why: string): void => {

@@ -1,6 +1,14 @@
 // Replaces variables in texts of compose files and env files, by the rules of the Compose Specification.
 
-export type Variables = ReadonlyMap<string, string>;
+/** Variables can't be listed, so that a caller sees which of them the files use. */
+export interface Variables {
+  get: (name: string) => string | undefined;
+}
+
+/** The variables of both; those of `first` have precedence. */
+export function overlay(first: Variables, second: Variables): Variables {
+  return { get: (name) => first.get(name) ?? second.get(name) };
+}
 
 export interface Interpolation {
   variables: Variables;

@@ -2,7 +2,7 @@
 // Specification.
 import type { Report } from './findings.ts';
 import { parseEnvFile } from './env-file.ts';
-import { interpolate, type Interpolation, type Variables } from './interpolate.ts';
+import { interpolate, type Interpolation, overlay, type Variables } from './interpolate.ts';
 import { merge } from './merge.ts';
 import { normalizeService } from './normalize.ts';
 import { fieldsOf, itemsOf, type Part, type Source, textOf, withFields, without } from './part.ts';
@@ -52,14 +52,14 @@ export class Loader {
 
   /** Adds the variables of env files, by name relative to `from`. Those that exist already have precedence. */
   variables(names: readonly string[], from: string, known: Variables, isRequired = true): Variables {
-    let found: Variables = new Map();
+    let found = new Map<string, string>();
     for (const name of names) {
       const text = this.#text(name, from, isRequired ? startOf(name) : undefined);
       const at = startOf(name);
       const refuse = (why: string): void => this.#report('note', at, 'a value is kept as it is', why);
       if (text !== undefined) found = new Map([...found, ...parseEnvFile(text, { ...this.interpolation(known, at), refuse })]);
     }
-    return new Map([...found, ...known]);
+    return overlay(known, found);
   }
 
   /** The top-level `name` of the last file that has one. */

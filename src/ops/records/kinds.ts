@@ -50,6 +50,16 @@ export function writerOf(kind: Kind): string {
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
+/** As kindOf, but without `force` throws `unsupported` for a kind that only programs write. `verb` is for the message. */
+export function writableKind(name: string, force: boolean | undefined, verb: 'write' | 'edit'): Kind {
+  const kind = kindOf(name);
+  if (isOperatorKind(kind) || force === true) return kind;
+  throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}`, {
+    where: kind,
+    next: `To ${verb} it anyway, use --force`,
+  });
+}
+
 /**
  * Parses ids such as `creditservice/creditservice-0-abc`. Accepts fewer ids than the kind's key has, and the kind before them, as ctl
  * prints it: `node/node-1`.

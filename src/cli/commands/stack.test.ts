@@ -1,0 +1,228 @@
+// Stacks in a simulated store, whose controller is this test.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { revisionOf } from '#model/digest.ts';
+import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import type { Kind } from '#model/kinds.ts';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'photoncloud-stack-'));
+after(() => rmSync(directory, { recursive: true }));
+const file = join(directory, 'compose.yaml');
+
+const shop = `
+services:
+  web: { image: "web:1", expose: [80], depends_on: { setup: { condition: service_completed_successfully } } }
+  setup: { image: "web:1", command: setup }
+  db: { image: db, expose: [5432], volumes: ["data:/data"] }
+volumes: { data: }
+`;
+
+async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
+  const context = testContext(options);
+  const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', uid: 'uid00000' };
+  await putAs(context, keyOf('demo', 'cluster'), meta);
+  return context;
+}
+
+function deploy(context: TestContext, yaml: string, flags: string[] = [], name = 'shop'): Promise<number> {
+  writeFileSync(file, yaml);
+  return ctl(context, 'stack', 'deploy', name, '-f', file, ...flags);
+}
+
+async function list<R>(context: TestContext, kind: Kind, ...ids: string[]): Promise<R[]> {
+  return (await context.store.list(prefixOf('demo', kind, ...ids))).kvs.map(({ value }) => JSON.parse(value) as R);
+}
+
+const names = async (context: TestContext): Promise<string[]> => (await list<Service>(context, 'service')).map(({ name }) => name);
+
+/** Reports that a service is ready, as a controller does. */
+async function becomeReady(context: TestContext, name: string, rest: Partial<ServiceStatus> = {}): Promise<void> {
+  const key = keyOf('demo', 'service', name);
+  const { kv } = await context.store.get(key);
+  const revision = revisionOf(JSON.parse(kv?.value ?? '') as Service);
+  const counts = { desired: 1, ready: 1, updated: 1, conditions: [], blocked: [], observed_mod_revision: kv?.modRevision ?? 0 };
+  await putAs(context, keyOf('demo', 'service-status', name), { revision, ...counts, ...rest });
+}
+
+async function endRun(context: TestContext, state: 'succeeded' | 'failed'): Promise<void> {
+  const run = (await list<JobRun>(context, 'job-run', 'shop-setup')).at(-1) ?? assert.fail('no run was started');
+  const [job] = (await list<Service>(context, 'service')).filter(({ name }) => name === 'shop-setup');
+  const ended = {
+    ...run,
+    state,
+    revision: revisionOf(job ?? assert.fail()),
+    ...(state === 'failed' && { message: 'it exited with code 3' }),
+  };
+  await putAs(context, keyOf('demo', 'job-run', run.service, run.run_id), ended);
+}
+
+test('deploy writes all records, runs a job until its revision has succeeded, and changes nothing the second time', async () => {
+  const context = await cluster();
+  assert.equal(await deploy(context, shop, ['--dry-run']), 0);
+  assert.match(context.printed.out, /\+ service\/shop-db\n[^]*The controller would then/);
+  assert.deepEqual(await names(context), []);
+
+  const waiting = deploy(context, shop, ['--wait', '60s']);
+  while ((await list(context, 'job-run', 'shop-setup')).length === 0) await context.clock.advance(10);
+  while ((await names(context)).length < 3) await context.clock.advance(10);
+  const services = await list<Service>(context, 'service');
+  assert.deepEqual(
+    services.map(({ after: waitsFor, name, stack }) => [name, stack, waitsFor]),
+    [
+      ['shop-db', 'shop', undefined],
+      ['shop-setup', 'shop', undefined],
+      ['shop-web', 'shop', ['shop-setup']],
+    ],
+  );
+  assert.ok((await list(context, 'policy')).length > 0);
+  for (const name of ['shop-db', 'shop-web']) await becomeReady(context, name);
+  await endRun(context, 'succeeded');
+  assert.equal(await settle(context, waiting), 0);
+
+  context.printed.out = '';
+  assert.equal(await deploy(context, shop), 0);
+  assert.match(context.printed.out, /^= service\/shop-web unchanged\n= service\/shop-setup unchanged\n= service\/shop-db unchanged\n$/);
+  assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
+  assert.equal(await deploy(context, shop.replaceAll('web:1', 'web:2')), 0);
+  assert.match(context.printed.out, /~ service\/shop-web\n {4}.*web:1.* → .*web:2/);
+  assert.equal((await list(context, 'job-run', 'shop-setup')).length, 2);
+});
+
+test('a failed job ends the wait with its reason, and the next deploy starts it again', async () => {
+  const context = await cluster();
+  const waiting = deploy(context, shop, ['--wait', '60s']);
+  while ((await names(context)).length < 3) await context.clock.advance(10);
+  await endRun(context, 'failed');
+  assert.equal(await settle(context, waiting), 1);
+  assert.match(context.printed.out, /shop-setup-\S+ +failed: it exited with code 3/);
+  assert.match(context.printed.err, /photoncloud-ctl why job-run\/shop-setup\//);
+  await context.clock.advance(1000);
+  assert.equal(await deploy(context, shop), 0);
+  assert.equal((await list(context, 'job-run', 'shop-setup')).length, 2);
+});
+
+test('a stack that was deleted and is deployed again runs its jobs again, although their runs are still there', async () => {
+  const context = await cluster();
+  for (const runs of [1, 2]) {
+    await deploy(context, shop);
+    assert.equal((await list(context, 'job-run', 'shop-setup')).length, runs);
+    await endRun(context, 'succeeded');
+    await ctl(context, 'stack', 'delete', 'shop', '--force');
+    await context.clock.advance(1000);
+  }
+});
+
+test('while a registry does not answer, services keep the ports that their image had', async () => {
+  const context = await cluster();
+  const yaml = (tag: string, keys = ''): string => `services: { db: { image: "127.0.0.1:1/db:${tag}"${keys} } }`;
+  await deploy(context, yaml('1', ', expose: [5432, 9187]'));
+  const [before] = await list<Service>(context, 'service');
+  assert.equal(await deploy(context, yaml('2')), 0);
+  assert.match(context.printed.err, /could not read the ports of 127.0.0.1:1\/db:2, so it keeps 5432, 9187/);
+  assert.deepEqual(await list<Service>(context, 'service'), [{ ...before, run: { image: '127.0.0.1:1/db:2' } }]);
+});
+
+test('a service of the same name that belongs to another stack or to none is never changed', async () => {
+  const context = await cluster();
+  const own: Service = { name: 'shop-old-db', protocol: 'tcp', ports: { tcp: 1 } };
+  for (const [record, expected] of [
+    ['oops', /service\/shop-old-db exists already and is invalid/],
+    [own, /service\/shop-old-db exists already and belongs to no stack; nothing was written/],
+    [{ ...own, stack: 'shop-old' }, /belongs to the stack shop-old/],
+  ] as const) {
+    await putAs(context, keyOf('demo', 'service', 'shop-old-db'), record);
+    await assert.rejects(
+      deploy(context, shop.replace('  db:', '  old-db:')),
+      (error: Error & { exitCode: number }) => expected.test(error.message) && error.exitCode === 2,
+    );
+    assert.deepEqual(await context.store.list(prefixOf('demo', 'policy')).then(({ kvs }) => kvs), []);
+  }
+});
+
+test('services that the file no longer has stay until --prune, and calls that it no longer allows end at once', async () => {
+  const context = await cluster();
+  await deploy(context, shop);
+  const small = 'services:\n  web: { image: "web:1", expose: [80], networks: [a] }\n  db: { image: db, expose: [5432], networks: [b] }\n';
+  const policies = async (): Promise<string[]> => (await list<{ policy_id: string }>(context, 'policy')).map(({ policy_id: id }) => id);
+  assert.equal(await deploy(context, small), 0);
+  assert.match(context.printed.err, /1 service of the stack is not in the compose files any more: shop-setup; to delete them, add --prune/);
+  assert.deepEqual(await names(context), ['shop-db', 'shop-setup', 'shop-web']);
+  assert.deepEqual(await policies(), ['shop-setup-to-shop-db', 'shop-setup-to-shop-web']);
+  assert.equal(await deploy(context, small, ['--prune']), 0);
+  assert.deepEqual(await names(context), ['shop-db', 'shop-web']);
+  assert.deepEqual(await policies(), []);
+});
+
+test('--prune leaves the services of a profile that is not enabled', async () => {
+  const context = await cluster();
+  const yaml = `services:\n  web: { image: a, expose: [80] }\n  debug: { image: b, expose: [80], profiles: [debug] }\n`;
+  await deploy(context, yaml, ['--profile', 'debug']);
+  const policies = await list(context, 'policy');
+  assert.equal(await deploy(context, yaml, ['--prune']), 0);
+  assert.deepEqual(await names(context), ['shop-debug', 'shop-web']);
+  assert.deepEqual(await list(context, 'policy'), policies);
+  assert.equal(context.printed.err, '');
+});
+
+test('of two versions that are deployed at once, one is written as a whole, and the other says what it left out', async () => {
+  const context = await cluster();
+  const versions = ['web:1', 'web:2'].map((image, at) => {
+    const own = join(directory, `${at}.yaml`);
+    writeFileSync(own, shop.replaceAll('web:1', image));
+    return ctl(context, 'stack', 'deploy', 'shop', '-f', own);
+  });
+  assert.deepEqual(await Promise.all(versions), [0, 4]);
+  assert.match(context.printed.err, /shop-setup was created meanwhile.*\nThe other services were not changed.*deploy again/);
+  const images = (await list<Service>(context, 'service')).map(({ run }) => run?.image);
+  assert.deepEqual(images, ['db', 'web:1', 'web:1']);
+  assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
+});
+
+test('list and status show what the services of each stack wait for', async () => {
+  const context = await cluster();
+  await deploy(context, shop);
+  await deploy(context, 'services: { db: { image: db, expose: [1] } }', [], 'blog');
+  await becomeReady(context, 'blog-db');
+  await becomeReady(context, 'shop-db', {
+    ready: 0,
+    blocked: [{ slot: 0, reason: 'no_node', message: 'no node has enough memory', since: '2026-12-01T00:00:00Z' }],
+  });
+  context.printed.out = '';
+  assert.equal(await ctl(context, 'stack', 'list'), 0);
+  assert.equal(context.printed.out, 'STACK   READY   STATE\nblog    1/1     ready\nshop    0/3     waiting\n');
+  context.printed.out = '';
+  assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
+  assert.match(context.printed.out, /^shop-db +waiting +0\/1 +db +slot 0: no_node: no node has enough memory$/m);
+  assert.match(context.printed.out, /^shop-setup +waiting +0\/1 +web:1 +shop-setup-\S+: waiting for a controller$/m);
+  const json = await cluster({ output: 'json' });
+  await deploy(json, 'services: { db: { image: db, expose: [1] } }', [], 'blog');
+  json.printed.out = '';
+  await ctl(json, 'stack', 'list');
+  assert.deepEqual(JSON.parse(json.printed.out), [{ stack: 'blog', ready: 0, services: 1, state: 'waiting' }]);
+  await assert.rejects(ctl(context, 'stack', 'status', 'shap'), /there is no stack shap in cluster demo; did you mean shop/);
+});
+
+test('delete needs --force, leaves other stacks alone, and says where the data is', async () => {
+  const context = await cluster({ output: 'json' });
+  await deploy(context, shop);
+  await deploy(context, 'services: { db: { image: db, expose: [1] } }', [], 'blog');
+  const volume = { service: 'shop-db', slot: '0', node_id: 'node-1', sources: ['shop_data'], created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), volume);
+  await putAs(context, keyOf('demo', 'volume', 'blog-db', '0'), { ...volume, service: 'blog-db', sources: ['own', 'shop_data'] });
+  await assert.rejects(ctl(context, 'stack', 'delete', 'shop'), /delete 3 services: shop-db, shop-setup, shop-web/);
+  assert.equal((await names(context)).length, 4);
+  context.printed.out = context.printed.err = '';
+  assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--force'), 0);
+  assert.deepEqual(await names(context), ['blog-db']);
+  assert.deepEqual(await list(context, 'policy'), []);
+  assert.match(context.printed.err, /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --force\n/);
+  assert.match(context.printed.err, /Do not delete what other services use too: shop_data on node-1 \(blog-db\/0\)/);
+  const data = JSON.parse(context.printed.out) as { kind: string; action: string }[];
+  assert.deepEqual(data.at(-1), { kind: 'volume', id: 'shop-db/0', action: 'kept', node_id: 'node-1', sources: ['shop_data'] });
+});

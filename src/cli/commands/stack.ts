@@ -1,0 +1,115 @@
+// stack deploy|list|status|delete: manages services that are deployed together, from compose files.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/errors.ts';
+import { deleteStack } from '#ops/stacks/delete.ts';
+import type { DeployInput } from '#ops/stacks/deploy.ts';
+import { listStacks, stackStatus } from '#ops/stacks/list.ts';
+import { isDone } from '#ops/stacks/state.ts';
+import { type Action, waitFlag } from '#cli/command.ts';
+import type { Context } from '#cli/context.ts';
+import type { Environment } from '#cli/options.ts';
+import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { followCompose, printStackEvent, servicesIn } from '#cli/output/stack.ts';
+import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { exitCodeOf, printPreview } from '#cli/output/written.ts';
+import { composeOptions } from './compose.ts';
+import { finishDeletion } from './delete.ts';
+import { printFailedOutput } from './logs/last-output.ts';
+
+/** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
+export function addStackCommands(program: Command, action: Action, env: Environment): void {
+  const stacks = program.command('stack').description('deploy compose files, and show and delete what they started');
+  composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
+    .option('--dry-run', 'show the changes without writing them', false)
+    .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .addOption(waitFlag())
+    .action(
+      action(async (context, stack, { dryRun, prune, wait, ...flags }) => {
+        const { collectBundle } = await import('#cli/compose-bundle.ts');
+        const input = { stack, prune, bundle: await collectBundle(flags, env, stack) };
+        return dryRun ? preview(context, input) : deploy(context, input, wait);
+      }),
+    );
+  stacks
+    .command('list')
+    .description('list all stacks')
+    .action(action((context) => list(context)));
+  stacks
+    .command('status <stack>')
+    .description('show the services of a stack, and what they wait for')
+    .action(action((context, stack) => status(context, stack)));
+  stacks
+    .command('delete <stack>')
+    .description('stop and delete the services of a stack; the data in their volumes stays')
+    .option('--force', 'confirm the deletion; without it, the command only shows what it would delete', false)
+    .addOption(waitFlag())
+    .action(
+      action(async (context, stack, { force, wait }) => {
+        const { terminal } = progressContext(context);
+        const records = await follow(deleteStack(context, { stack, force }), (event) => printStackEvent(terminal, event));
+        printResult(context, records, () => undefined);
+        return finishDeletion(
+          context,
+          records.filter((one) => one.action !== 'kept'),
+          wait,
+        );
+      }),
+    );
+}
+
+async function preview(context: Context, input: DeployInput): Promise<number> {
+  const { diffStack } = await import('#ops/stacks/deploy.ts');
+  const { terminal } = progressContext(context);
+  const result = await followCompose(terminal, diffStack(context, input));
+  if (!result) return exitCodes.invalid;
+  printPreview(context, result, servicesIn(result.changes));
+  for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
+  return exitCodes.done;
+}
+
+async function deploy(context: Context, input: DeployInput, timeoutMs?: number): Promise<number> {
+  const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
+  const shown = progressContext(context);
+  const deployed = await followCompose(shown.terminal, deployStack(context, input));
+  if (!deployed) return exitCodes.invalid;
+  printResult(context, deployed, () => undefined);
+  const code = exitCodeOf(deployed);
+  if (code !== exitCodes.done || timeoutMs === undefined) return code;
+  const ended = await showWait(context, waitDeployed(context, { deployed, timeoutMs }), timeoutMs);
+  if (ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
+  // The stack may have been deleted meanwhile, and the wait has already explained the failure.
+  const states = await follow(stackStatus(context, { stack: input.stack }), () => undefined).catch(() => []);
+  for (const { service } of states.filter((one) => !isDone(one))) await printFailedOutput(shown, service);
+  return ended;
+}
+
+const toneOf = { ready: 'good', succeeded: 'good', waiting: 'warn', failed: 'bad' } as const satisfies Record<string, Tone>;
+
+async function list(context: Context): Promise<number> {
+  const { terminal } = context;
+  printResult(context, await listStacks(context), (stacks) => {
+    const rows = stacks.map(({ ready, services, stack, state }): Cell[] => [
+      { text: stack },
+      { text: `${ready}/${services}` },
+      { text: state, tone: toneOf[state] },
+    ]);
+    terminal.out(renderTable(['STACK', 'READY', 'STATE'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function status(context: Context, stack: string): Promise<number> {
+  const { terminal } = context;
+  printResult(context, await follow(stackStatus(context, { stack }), (event) => printStackEvent(terminal, event)), (states) => {
+    const rows = states.map(({ desired, image, ready, reason = '', service, state }): Cell[] => [
+      { text: service },
+      { text: state, tone: toneOf[state] },
+      { text: `${ready}/${desired}` },
+      { text: image },
+      { text: reason },
+    ]);
+    terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}

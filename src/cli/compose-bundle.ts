@@ -1,0 +1,85 @@
+// Collects compose files, and the files and variables that they use, from this machine. Only for ports that no file names, asks this
+// machine's Docker and the registries.
+import { readFileSync, type Stats, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { resolve } from 'node:path';
+import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
+import type { FoundFile } from '#compose/file/load.ts';
+import { PhotonError } from '#model/errors.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import { RegistryClient } from '#registry/client.ts';
+import { exposedPortsIn } from '#registry/protocol.ts';
+import type { Environment } from './options.ts';
+
+/** The options that name compose files, as Docker Compose has them. */
+export interface ComposeFlags {
+  /** Default: those that Docker Compose finds in this directory. */
+  file?: readonly string[];
+  envFile?: readonly string[];
+  profile?: readonly string[];
+}
+
+const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+
+/** A file of this machine, with its text if that is small enough; undefined if nothing has this path. */
+export function readLocal(path: string): FoundFile | undefined {
+  const found = statOf(path);
+  if (found === 'unreadable') return { kind: 'other' };
+  if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
+  const text = found.size <= largestFile ? readText(path) : undefined;
+  return { kind: 'file', isExecutable: (found.mode & 0o111) !== 0, ...(text !== undefined && { text }) };
+}
+
+/** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
+function statOf(path: string): Stats | 'unreadable' | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch {
+    return 'unreadable';
+  }
+}
+
+function readText(path: string): string | undefined {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(path));
+  } catch {
+    return undefined;
+  }
+}
+
+function usualFiles(named: string | undefined): string[] {
+  if (named) return named.split(':');
+  const name = usualNames.find((one) => readLocal(one));
+  if (name === undefined)
+    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
+  const overrides = ['yaml', 'yml'].map((ending) => name.replace(/ya?ml$/, `override.${ending}`));
+  return [name, ...overrides.filter((one) => readLocal(one)).slice(0, 1)];
+}
+
+/** Undefined if this machine's Docker does not have the image, or does not answer. */
+async function localPorts(
+  image: string,
+  { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
+): Promise<number[] | undefined> {
+  if (!host.startsWith('unix://')) return undefined;
+  const request = { socketPath: host.slice('unix://'.length), path: `/images/${image}/json`, headers: { host: 'docker' } };
+  const answer = await exchange(request, { timeoutMs: 5000, largestAnswer: 4_000_000 }).catch(() => undefined);
+  return answer?.status === 200 ? exposedPortsIn(answer.text) : undefined;
+}
+
+/** Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems. */
+export async function collectBundle(
+  { envFile = [], file, profile = [] }: ComposeFlags,
+  env: Environment,
+  stack?: string,
+): Promise<ComposeBundle> {
+  const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
+  const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
+  const { bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  const registries = new RegistryClient();
+  const answers = images.map(async (image) => {
+    const ports = (await localPorts(image, env)) ?? registries.exposedPortsOf(image).catch(({ message }: Error) => ({ error: message }));
+    return [image, await ports] as const;
+  });
+  return { ...bundle, image_ports: Object.fromEntries(await Promise.all(answers)) };
+}

@@ -1,0 +1,108 @@
+// --wait also waits for the routes of a service.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyOf } from '#model/keys.ts';
+import { parseManifests } from '#ops/apply/manifest.ts';
+import { type TestContext, testContext } from '#cli/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+import { showWait } from './wait.ts';
+import { waitServices } from '#ops/wait/services.ts';
+import { planChanges } from '#ops/apply/write.ts';
+
+const service = (name: string, host = 'shop.example') => ({
+  name,
+  protocol: 'http',
+  ports: { http: 80 },
+  run: { image: 'x' },
+  routes: [{ host }],
+});
+
+async function ready(context: TestContext, name: string, host?: string): Promise<number> {
+  const written = await putAs(context, keyOf('demo', 'service', name), service(name, host));
+  const status = { observed_mod_revision: written, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', name), status);
+  return written;
+}
+
+/** A live ingress node. Its table has the route, and its Caddy runs revision `applied` of the table. */
+async function serve(context: TestContext, applied: number, more: object = {}): Promise<void> {
+  const route = { id: 'r', host: 'shop.example', path: '/', service: 'a', upstream_addr: '10.0.0.1:1', created_revision: 1 };
+  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'b', version: '1' };
+  await putAs(context, keyOf('demo', 'liveness', 'n1'), liveness);
+  await putAs(context, keyOf('demo', 'ingress', 'n1'), { revision: 2, listen: [], routes: [route] });
+  await putAs(context, keyOf('demo', 'node', 'n1'), {
+    node_id: 'n1',
+    ip: '10.0.0.1',
+    roles: ['ingress'],
+    ingress_revision: applied,
+    ...more,
+  });
+}
+
+function wait(context: TestContext, name: string, modRevision: number): Promise<number> {
+  return settle(
+    context,
+    showWait(context, waitServices(context, { targets: [{ service: name, modRevision }], timeoutMs: 10_000 }), 10_000),
+  );
+}
+
+test('if two services have one host, the wait fails for the service without the route, and names both and the fix', async () => {
+  const context = testContext();
+  await ready(context, 'a');
+  const written = await ready(context, 'b');
+  await serve(context, 2);
+  assert.equal(await wait(context, 'b', written), 1);
+  assert.equal(context.printed.out, 'b  has no route: services a and b both have a route for shop.example/, which leads to a\n');
+  assert.match(context.printed.err, /^to fix it: remove the route from one of the services: photoncloud-ctl edit service b$/m);
+  assert.equal(await wait(context, 'a', written - 2), 0);
+});
+
+test('apply and diff report a route that another service already has', async () => {
+  const context = testContext();
+  await ready(context, 'a');
+  const text = JSON.stringify({ kind: 'Service', ...service('b') });
+  const [change] = await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }));
+  assert.match(
+    change?.notes.join() ?? '',
+    /\$\.routes\[0\]: services a and b both have a route for shop\.example\/, which leads to a; remove/,
+  );
+});
+
+test('a ready service is done only after Caddy serves its route', async () => {
+  const context = testContext();
+  const written = await ready(context, 'a');
+  const waiting = wait(context, 'a', written);
+  await serve(context, 1);
+  await context.clock.advance(1000);
+  assert.match(context.printed.out, /node n1 does not serve shop\.example\/ yet\n$/);
+  await serve(context, 2);
+  assert.equal(await waiting, 0);
+});
+
+test('a wait for a route fails at once if no node has the role ingress, and names the next step', async () => {
+  const context = testContext();
+  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', roles: ['worker'] });
+  const written = await ready(context, 'a');
+  const began = context.clock.monotonic();
+  assert.equal(await wait(context, 'a', written), 1);
+  assert.ok(context.clock.monotonic() - began < 2000);
+  assert.equal(context.printed.out, 'a  1/1 ready, 1 updated: no node serves shop.example/\n');
+  assert.match(context.printed.err, /^to fix it: start a node with Caddy and the role ingress/m);
+});
+
+test('a wait for a route that no node serves times out and shows the reason', async () => {
+  const context = testContext();
+  const written = await ready(context, 'a');
+  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', roles: ['ingress'] });
+  assert.equal(await wait(context, 'a', written), 3, 'the node may start');
+  assert.match(context.printed.out, /no node serves shop\.example\/$/m);
+  await serve(context, 1, {
+    conditions: [{ type: 'caddy_off', reason: 'caddy_off', message: 'caddy.mode is off', since: '2026-12-01T00:00:00Z' }],
+  });
+  assert.equal(await wait(context, 'a', written), 3);
+  assert.match(context.printed.out, /does not serve shop\.example\/ yet: caddy\.mode is off$/m);
+  assert.match(context.printed.err, /^to fix it: set caddy\.mode/m);
+  const portInUse = { type: 'sidecar_problem', reason: 'port_taken', message: 'another process listens', since: '2026-12-01T00:00:00Z' };
+  await serve(context, 2, { conditions: [portInUse] });
+  assert.equal(await wait(context, 'a', written), 3, 'Caddy answers 503');
+});

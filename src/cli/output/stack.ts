@@ -1,0 +1,57 @@
+// Prints the progress of operations on stacks and compose files.
+import { describeFinding } from '#compose/file/findings.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { PlannedChange } from '#ops/apply/change.ts';
+import type { StackEvent } from '#ops/stacks/events.ts';
+import type { Terminal } from '#cli/context.ts';
+import { follow } from './result.ts';
+import { visible } from './table.ts';
+import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
+
+/** People see only the changes of services: policies follow from them. */
+export function servicesIn(changes: readonly PlannedChange[]): PlannedChange[] {
+  return changes.filter(({ kind }) => kind === 'service');
+}
+
+/** Prints findings, warnings and errors to stderr, and other progress to stdout. */
+export function printStackEvent(terminal: Terminal, event: StackEvent): void {
+  switch (event.type) {
+    case 'finding':
+      return terminal.err(`${describeFinding(event)}\n`);
+    case 'warning':
+      return terminal.err(`${visible(event.message)}\n`);
+    case 'note':
+      return terminal.out(`${visible(event.message)}\n`);
+    case 'planned':
+      return printPlan(terminal, event.changes);
+    case 'written':
+      // The plan has named all other records.
+      printDone(
+        terminal,
+        event.records.filter(({ action, kind }) => kind === 'job-run' && action === 'created'),
+      );
+      return printWriteErrors(terminal, event.records);
+    case 'deleted':
+      printDone(terminal, event.records);
+      return printDeleteWarnings(terminal, event.records);
+  }
+}
+
+function printPlan(terminal: Terminal, changes: readonly PlannedChange[]): void {
+  printChanges(terminal, servicesIn(changes));
+  const calls = changes.filter(({ action, kind }) => kind === 'policy' && action !== 'unchanged').length;
+  const policies = calls === 1 ? '1 policy, which lets' : `${calls} policies, which let`;
+  if (calls > 0) terminal.out(`and ${policies} these services call each other\n`);
+}
+
+/** Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error message. */
+export async function followCompose<R>(terminal: Terminal, operation: AsyncGenerator<StackEvent, R>): Promise<R | undefined> {
+  let isRefused = false;
+  return follow(operation, (event) => {
+    isRefused ||= event.type === 'finding' && event.effect === 'refused';
+    printStackEvent(terminal, event);
+  }).catch((thrown: unknown) => {
+    if (isRefused && thrown instanceof PhotonError) return undefined;
+    throw thrown;
+  });
+}

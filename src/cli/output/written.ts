@@ -1,0 +1,107 @@
+// Prints the results of writes and deletions, and previews of changes.
+import { count } from '#model/count.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { PlannedChange, Verdict } from '#ops/apply/change.ts';
+import type { Preview } from '#ops/apply/preview.ts';
+import { describeDifference } from '#ops/records/differences.ts';
+import type { Written } from '#ops/records/written.ts';
+import type { Context, Terminal } from '#cli/context.ts';
+import { printResult } from './result.ts';
+import { paint, type Tone, visible } from './table.ts';
+
+/** `service/web`, or `cluster`. */
+export function recordName({ kind, id }: Pick<Written, 'kind' | 'id'>): string {
+  return id === '' ? kind : `${kind}/${id}`;
+}
+
+/** The exit code of several writes: a failure takes precedence over a conflict. */
+export function exitCodeOf(records: readonly Written[]): number {
+  const { error } = records.find(({ action }) => action === 'failed') ?? records.find(({ action }) => action === 'conflict') ?? {};
+  return error ? new PhotonError(error.code, error.message).exitCode : exitCodes.done;
+}
+
+/** Describes what happened to a record in one line. */
+export function describeWritten(record: Written): string {
+  if (!record.error) return `${recordName(record)} ${record.action}`;
+  const { message, next, where } = record.error;
+  return `${where === undefined ? '' : `${where}: `}${recordName(record)} ${message}${next === undefined ? '' : `. ${next}`}`;
+}
+
+/** Prints one line for each written record to stdout, and notes and errors to stderr. */
+export function printWritten(context: Context, records: readonly Written[]): void {
+  const { terminal } = context;
+  printNotes(terminal, records);
+  printResult(context, records, () => printDone(terminal, records));
+  printWriteErrors(terminal, records);
+}
+
+/** Prints one line for each record that has its desired state. */
+export function printDone(terminal: Terminal, records: readonly Written[]): void {
+  for (const one of records) if (!one.error) terminal.out(`${visible(describeWritten(one))}\n`);
+}
+
+/** Prints the conflicts and failures of writes to stderr. */
+export function printWriteErrors(terminal: Terminal, records: readonly Written[]): void {
+  for (const one of records) if (one.action === 'conflict') terminal.err(`${visible(describeWritten(one))}\n`);
+  // An unreachable store fails all records with the same error: print it once.
+  const failed = records.filter(({ action }) => action === 'failed');
+  for (const [message, some] of Map.groupBy(failed, ({ error }) => error?.message ?? '')) {
+    const more = some.length > 3 ? ` and ${some.length - 3} more` : '';
+    terminal.err(`not written: ${some.slice(0, 3).map(recordName).join(', ')}${more}: ${visible(message)}\n`);
+  }
+}
+
+/** Prints what remains of deleted records, and why others were not deleted, to stderr. */
+export function printDeleteWarnings(terminal: Terminal, records: readonly Written[]): void {
+  printNotes(terminal, records);
+  for (const one of records) if (one.error) terminal.err(`${visible(describeWritten(one))}\n`);
+}
+
+function printNotes(terminal: Terminal, records: readonly Pick<Written, 'kind' | 'id' | 'notes'>[]): void {
+  for (const one of records) for (const note of one.notes ?? []) terminal.err(`${recordName(one)}: ${visible(note)}\n`);
+}
+
+const signOf = { create: '+', update: '~', unchanged: '=' } as const;
+const toneOf = { create: 'good', update: 'warn', unchanged: 'dim' } as const satisfies Record<Verdict, Tone>;
+const shownActions = 200;
+
+/** Prints the changes that are about to be written: their notes, and the changed fields of existing records. */
+export function printChanges(terminal: Terminal, changes: readonly PlannedChange[]): void {
+  printNotes(terminal, changes);
+  for (const change of changes) printChange(terminal, change.action === 'create' ? { ...change, differences: [] } : change);
+}
+
+function printChange(terminal: Terminal, change: PlannedChange): void {
+  const { action, differences } = change;
+  terminal.out(
+    `${paint(`${signOf[action]} ${recordName(change)}`, toneOf[action], terminal.colour)}${action === 'unchanged' ? ' unchanged' : ''}\n`,
+  );
+  for (const difference of differences) terminal.out(`    ${visible(describeDifference(difference))}\n`);
+}
+
+/** Prints a preview. People see the `shown` changes field by field, then the controller's next actions. */
+export function printPreview(context: Context, preview: Preview, shown = preview.changes): void {
+  printNotes(context.terminal, shown);
+  printResult(context, preview, () => {
+    for (const change of shown) printChange(context.terminal, change);
+    if (shown.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
+  });
+}
+
+function printActions(context: Context, preview: Preview): void {
+  const { terminal } = context;
+  terminal.out(`\n${preview.actions.length === 0 ? 'The controller would do nothing.' : 'The controller would then:'}\n`);
+  for (const action of preview.actions.slice(0, shownActions)) {
+    terminal.out(`  ${action.kind.padEnd(18)} ${visible(shortKey(context, action.key))}: ${visible(action.reason)}\n`);
+  }
+  if (preview.actions.length > shownActions) terminal.out(`  … and ${preview.actions.length - shownActions} more\n`);
+  if (preview.rollout) terminal.out('  … and the rollout continues as instances become ready\n');
+  if (preview.blocked.length > 0) terminal.out('\nBlocked:\n');
+  for (const one of preview.blocked) terminal.out(`  ${visible(shortKey(context, one.key))}: ${one.reason}: ${visible(one.message)}\n`);
+  if (preview.due_anyway > 0) terminal.out(`\nDue even without this change: ${count(preview.due_anyway, 'action')}\n`);
+}
+
+function shortKey({ clusterId }: Context, key: string): string {
+  const prefix = `photoncloud/clusters/${clusterId}/`;
+  return key.startsWith(prefix) ? key.slice(prefix.length) : key;
+}

@@ -1,0 +1,138 @@
+// Packs compose files and everything that they use into plain data, and converts this data without a disk.
+// Guarantees: a bundle has only the files, contents and variables that the conversion reads.
+import { PhotonError } from '#model/errors.ts';
+import { isObject } from '#model/json.ts';
+import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
+import type { Variables } from './file/interpolate.ts';
+import type { FoundFile } from './file/load.ts';
+
+/** As much as a record can have in one file, in bytes. */
+export const largestFile = 262_144;
+
+/** Compose files with the files and variables that they use. */
+export interface ComposeBundle {
+  /** The compose files; later ones override earlier ones. */
+  names: readonly string[];
+  /** The absolute path at which `names` and `env_files` start. */
+  directory: string;
+  /** The meaning of `~`; absent if no path starts with it. */
+  home?: string;
+  /** Default: `.env` beside the first compose file, if it exists. */
+  env_files: readonly string[];
+  profiles: readonly string[];
+  /** They have precedence over env files. */
+  variables: Record<string, string>;
+  /** By absolute path. A path without an entry does not exist. */
+  files: Record<string, { kind: FoundFile['kind']; text?: string; executable?: boolean }>;
+  /** The ports that images declare, or why they could not be read. Needed only if no file names a port of the service. */
+  image_ports: Record<string, number[] | { error: string }>;
+}
+
+/** The machine that has the compose files. */
+export interface ComposeMachine {
+  home: string;
+  variables: Variables;
+  /** Undefined if nothing has this absolute path. */
+  read: (path: string) => FoundFile | undefined;
+}
+
+/** The absolute form of a path, without `.` and `..`. */
+function resolvePath(directory: string, path: string, home: () => string): string {
+  const whole = /^~(\/|$)/.test(path) ? home() + path.slice(1) : path.startsWith('/') ? path : `${directory}/${path}`;
+  const parts: string[] = [];
+  for (const part of whole.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return `/${parts.join('/')}`;
+}
+
+/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_ports`. */
+export function packBundle(
+  request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
+  machine: ComposeMachine,
+  stack: string | undefined,
+): { bundle: ComposeBundle; images: string[] } {
+  const bundle: ComposeBundle = { ...request, variables: {}, files: {}, image_ports: {} };
+  const variables = new Map<string, string>();
+  const get = (name: string): string | undefined => {
+    const value = machine.variables.get(name);
+    if (value !== undefined) variables.set(name, value);
+    return value;
+  };
+  const read = (path: string): FoundFile | undefined => {
+    const found = machine.read(path);
+    if (!found) return undefined;
+    const { isExecutable, text } = found;
+    const packed = (bundle.files[path] ??= { kind: found.kind, ...(isExecutable && { executable: true }) });
+    // Of a mount that stays on the node, the conversion reads only whether it exists.
+    return text === undefined ? found : Object.defineProperty({ ...found }, 'text', { get: () => (packed.text = text) });
+  };
+  const resolve = (directory: string, path: string): string => resolvePath(directory, path, () => (bundle.home = machine.home));
+  const conversion = convertCompose({
+    ...inputOf(bundle),
+    variables: { get },
+    files: { read, resolve },
+    ...(stack !== undefined && { stack }),
+  });
+  bundle.variables = Object.fromEntries(variables);
+  return { bundle, images: isRefused(conversion) ? [] : [...new Set(conversion.unknownPorts)] };
+}
+
+/** Whether a key is refused, so that there are no records. */
+export function isRefused({ findings }: Conversion): boolean {
+  return findings.some(({ effect }) => effect === 'refused');
+}
+
+/** The input of `convertCompose`, without the ports of images. */
+export function inputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
+  const homeOf = (): string => {
+    if (home !== undefined) return home;
+    throw new PhotonError('invalid_argument', 'a path starts with ~, but the bundle has no home');
+  };
+  const read = (path: string): FoundFile | undefined => {
+    const found = files[path];
+    return found && { kind: found.kind, isExecutable: found.executable === true, ...(found.text !== undefined && { text: found.text }) };
+  };
+  return {
+    names,
+    from: directory,
+    envFiles,
+    profiles,
+    variables: new Map(Object.entries(variables)),
+    files: { read, resolve: (from, path) => resolvePath(from, path, homeOf) },
+    exposed: new Map(),
+  };
+}
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
+const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/');
+const isPort = (value: unknown): boolean => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536;
+const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) => isObject(value) && Object.values(value).every(isValid);
+
+function isFile(value: unknown): boolean {
+  const { kind, text = '' } = isObject(value) ? value : {};
+  return (kind === 'file' || kind === 'directory' || kind === 'other') && isText(text) && text.length <= largestFile;
+}
+
+const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean, expected: string]> = {
+  names: [(value) => isTexts(value) && (value as string[]).length > 0, 'the names of one or more compose files'],
+  directory: [isPath, 'an absolute path'],
+  home: [(value) => value === undefined || isText(value), 'a path'],
+  env_files: [isTexts, 'a list of names'],
+  profiles: [isTexts, 'a list of names'],
+  variables: [isMapOf(isText), 'texts by name'],
+  files: [isMapOf(isFile), '{kind, text, executable} by path, each with at most 256 KiB'],
+  image_ports: [
+    isMapOf((one) => (Array.isArray(one) ? one.every(isPort) : isObject(one) && isText(one['error']))),
+    'a list of ports, or {error}, by image',
+  ],
+};
+
+/** Throws `invalid_argument` if a value does not have the shape of a bundle. */
+export function checkBundle(bundle: unknown): void {
+  for (const [field, [isValid, expected]] of Object.entries(fields))
+    if (!isValid(isObject(bundle) ? bundle[field] : undefined))
+      throw new PhotonError('invalid_argument', `$.${field} of the bundle is invalid`, { expected });
+}

@@ -1,0 +1,59 @@
+// Writes the records of documents, or previews the changes.
+// Guarantees: checks all documents before the first write. Each operation throws `invalid_record` with the problems of all documents,
+// `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
+import { PhotonError } from '#model/errors.ts';
+import type { OpContext } from '#ops/context.ts';
+import { parseWholeIds, writableKind } from '#ops/records/kinds.ts';
+import { checkExists } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import type { Change } from './change.ts';
+import { type Manifest, parseManifests, type Source } from './manifest.ts';
+import { type Preview, previewChanges } from './preview.ts';
+import { planChanges, writeChanges } from './write.ts';
+
+interface Documents {
+  sources: readonly Source[];
+}
+
+async function plan(context: OpContext, manifests: readonly Manifest[], whole = false): Promise<Change[]> {
+  const changes = await planChanges(context, manifests, { whole });
+  if (!manifests.some(({ kind }) => kind === 'cluster')) await checkExists(context);
+  return changes;
+}
+
+/** Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. */
+export async function applyDocuments(context: OpContext, { sources }: Documents): Promise<Written[]> {
+  return writeChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })));
+}
+
+/** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
+export async function diffDocuments(context: OpContext, { sources }: Documents): Promise<Preview> {
+  return previewChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })));
+}
+
+/** The input of `putRecord`. The document may omit `kind` and `id`. */
+export interface PutInput extends Documents {
+  kind: string;
+  id?: string | undefined;
+  /** Fails with `conflict` if an operator has changed the record since this mod_revision. */
+  expect?: number | undefined;
+  /** Writes the record exactly as given, including kinds and fields of controllers and agents. */
+  force?: boolean;
+}
+
+/** Writes the only document of the sources; the result has one entry. Without `force`, throws `unsupported` for a kind of a program. */
+export async function putRecord(context: OpContext, { expect, force, id, sources, ...input }: PutInput): Promise<Written[]> {
+  const kind = writableKind(input.kind, force, 'write');
+  if (expect !== undefined && !(Number.isSafeInteger(expect) && expect >= 0))
+    throw new PhotonError('invalid_argument', `${JSON.stringify(expect)} is not a mod_revision`);
+  const expected = { kind, ...(id !== undefined && { ids: parseWholeIds(kind, id) }) };
+  const manifests = parseManifests(sources, { clusterId: context.clusterId, expected, anyKind: true });
+  const [manifest] = manifests;
+  if (!manifest || manifests.length > 1) {
+    throw new PhotonError('invalid_argument', `put writes one record; found ${manifests.length}`, {
+      next: 'To write several records, use apply',
+    });
+  }
+  const guarded = expect === undefined ? manifest : { ...manifest, readAt: expect };
+  return writeChanges(context, await plan(context, [guarded], force === true));
+}

@@ -1,0 +1,125 @@
+// Reads a record for an editor, and writes the edited text back.
+// Guarantees: writes only the edited fields, and keeps concurrent changes to all others.
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import { isObject, sameJson } from '#model/json.ts';
+import { keyOf } from '#model/keys.ts';
+import type { AnyRecord, Kind } from '#model/kinds.ts';
+import { validateRecord } from '#model/validation/validate.ts';
+import { commitChange } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import type { Changed } from '#ops/records/change.ts';
+import { describeDifference, type Difference, differences } from '#ops/records/differences.ts';
+import { nameOf, parseWholeIds, writableKind } from '#ops/records/kinds.ts';
+import { documentOf, entryOf, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { testWrite } from '#ops/records/write-access.ts';
+import { updateRecord } from '#store/update.ts';
+import { completed } from './field-ownership.ts';
+import { parseManifests, type Source } from './manifest.ts';
+
+/** The record to edit. */
+export interface EditTarget {
+  kind: string;
+  /** The cluster's record has none. */
+  id?: string | undefined;
+  /** Also accepts the kinds of controllers and agents. */
+  force?: boolean;
+}
+
+/** A record before its edit. */
+export interface Editable extends Omit<Changed, 'changed'> {
+  /** For `writeEdit`; absent if the record is invalid. */
+  base?: AnyRecord;
+  /** What the operator edits; absent if the record is not even JSON. */
+  document?: unknown;
+  /** The text of a record that is not JSON. */
+  text?: string;
+}
+
+function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: string[] } {
+  const kind = writableKind(name, force, 'edit');
+  return { kind, ids: id === undefined && kind === 'cluster' ? [] : parseWholeIds(kind, id ?? '') };
+}
+
+/** Reads a record, also an invalid one. Throws `not_found`, `unsupported`, and `store_denied` if the operator may not write it back. */
+export async function readForEdit(context: OpContext, target: EditTarget): Promise<Editable> {
+  const { kind, ids } = parseTarget(target);
+  const found = await readOne(context, kind, ids);
+  if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
+  const { key, modRevision } = found.ok ? found.entry : found.invalid;
+  await testWrite(context.store, [key]);
+  const common = { kind, id: ids.join('/'), mod_revision: modRevision };
+  const entry = entryOf(found);
+  if (entry) {
+    const { mod_revision: _revision, ...document } = documentOf(kind, entry);
+    return { ...common, base: entry.record, document };
+  }
+  // An invalid record has only the start of a long text.
+  const { value = '' } = (await context.store.get(key)).kv ?? {};
+  try {
+    return { ...common, document: JSON.parse(value) as unknown };
+  } catch {
+    return { ...common, text: value };
+  }
+}
+
+/**
+ * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them. Throws
+ * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields.
+ */
+export async function writeEdit(
+  context: OpContext,
+  input: EditTarget & { base?: AnyRecord | undefined; source: Source },
+): Promise<Changed> {
+  const { base, source } = input;
+  const { kind, ids } = parseTarget(input);
+  if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
+  const [manifest] = parseManifests([source], { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true });
+  if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
+  const edited = manifest.record;
+  const name = nameOf(kind, ids);
+  const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
+  const { before, changed, revision } = await updateRecord(
+    context.store,
+    keyOf(context.clusterId, kind, ...ids),
+    (kv) => {
+      if (!kv) throw new PhotonError('conflict', `${name} was deleted meanwhile`);
+      const parsed = parseEntry(context.clusterId, kv);
+      const current = parsed?.ok ? parsed.entry.record : undefined;
+      const merged = whole(base && current ? mergeEdit(name, base, edited, current) : edited);
+      if (current && sameJson(current, merged)) return { keep: true };
+      const checked = validateRecord(kind, merged, { unknownFields: 'keep' });
+      if (!checked.ok)
+        throw new PhotonError(
+          'invalid_record',
+          `the record was changed meanwhile, and together with your edit ${checked.problems[0]?.path} ${checked.problems[0]?.message}`,
+          { where: name, next: 'Edit it again' },
+        );
+      return { put: encodeRecord(merged), ...(kv.lease !== '0' && { lease: kv.lease }) };
+    },
+    { write: (write, text) => commitChange(context, write, text) },
+  );
+  return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
+}
+
+type Fields = Record<string, unknown>;
+
+/** Applies the edited fields to the current record. Throws `conflict` if both versions changed a field to different values. */
+export function mergeEdit(name: string, base: AnyRecord, edited: AnyRecord, current: AnyRecord): AnyRecord {
+  const [was, mine, theirs] = [base, edited, current] as unknown as [Fields, Fields, Fields];
+  const merged: Fields = { ...theirs };
+  const conflicts: Difference[] = [];
+  for (const field of new Set([...Object.keys(was), ...Object.keys(mine)])) {
+    if (sameJson(was[field], mine[field])) continue;
+    if (!sameJson(was[field], theirs[field]) && !sameJson(mine[field], theirs[field]))
+      conflicts.push(...differences(was[field], theirs[field], `$.${field}`));
+    if (Object.hasOwn(mine, field)) merged[field] = mine[field];
+    else delete merged[field];
+  }
+  if (conflicts.length > 0) {
+    throw new PhotonError('conflict', `${name} was changed meanwhile in the same fields: ${conflicts.map(describeDifference).join('; ')}`, {
+      next: 'Edit it again',
+    });
+  }
+  return merged as unknown as AnyRecord;
+}

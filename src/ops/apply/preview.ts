@@ -1,0 +1,123 @@
+// Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
+// Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
+import { type Change, type PlannedChange, plannedOf } from './change.ts';
+import { cronSchedules } from '#platform/time/cron.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { clusterPrefix } from '#model/keys.ts';
+import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { planCluster } from '#plan/cluster/cluster.ts';
+import type { Blocked } from '#plan/shared/plan.ts';
+import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
+import type { OpContext } from '#ops/context.ts';
+
+/** Changes, and what the controller would do after them. */
+export interface Preview {
+  changes: PlannedChange[];
+  /** Actions that only the changes cause. */
+  actions: Pick<ClusterAction, 'kind' | 'key' | 'reason'>[];
+  blocked: Pick<Blocked, 'key' | 'reason' | 'message'>[];
+  /** Number of actions that are due even without the changes. */
+  due_anyway: number;
+  /** The rollout continues after these actions, when instances become ready. */
+  rollout: boolean;
+}
+
+/** The reason of a rollout that waits for its instances. */
+const rolloutReason = 'rollout_deadline';
+/** Reasons that only wait for time to pass. */
+const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedule']);
+
+/** Limit of planning passes. Each pass assumes that the writes of the previous pass succeeded. */
+const maxPasses = 8;
+
+/** Runs the controller's planner with and without the changes, and returns the difference. */
+export async function previewChanges(context: OpContext, changes: readonly Change[]): Promise<Preview> {
+  const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
+  const without = passes(context, new Draft(context.clusterId, kvs), revision);
+  const draft = new Draft(context.clusterId, kvs);
+  for (const { manifest, record, verdict } of changes) {
+    if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
+  }
+  const withChanges = passes(context, draft, revision + 1);
+  const dueActions = new Set(without.actions.map(nameOfAction));
+  const waiting = new Set(without.blocked.map(nameOfBlocked));
+  const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
+  return {
+    changes: changes.map(plannedOf),
+    // Later passes write the same status again: show it once.
+    actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(({ kind, key, reason }) => ({
+      kind,
+      key,
+      reason,
+    })),
+    blocked: withChanges.blocked
+      .filter((one) => !waiting.has(nameOfBlocked(one)) && !timers.has(one.reason))
+      .map(({ key, reason, message }) => ({ key, reason, message })),
+    due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
+    rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),
+  };
+}
+
+function nameOfAction(action: ClusterAction): string {
+  return `${action.kind} ${action.key} ${action.reason}`;
+}
+
+function nameOfBlocked(blocked: Blocked): string {
+  return `${blocked.key} ${blocked.reason} ${blocked.message}`;
+}
+
+/** The records of a cluster with changes that exist only in memory. */
+class Draft {
+  readonly tables: ClusterTables;
+  readonly #createRevisions = new Map<string, number>();
+
+  constructor(clusterId: string, kvs: readonly KeyValue[]) {
+    this.tables = emptyTables(clusterId);
+    for (const kv of kvs) {
+      this.#createRevisions.set(kv.key, kv.createRevision);
+      const parsed = parseEntry(clusterId, kv);
+      if (parsed) putParsed(this.tables, parsed);
+    }
+  }
+
+  put(key: string, value: string, revision: number): void {
+    const createRevision = this.#createRevisions.get(key) ?? revision;
+    this.#createRevisions.set(key, createRevision);
+    const parsed = parseEntry(this.tables.clusterId, { key, value, createRevision, modRevision: revision, lease: '0' });
+    if (parsed) putParsed(this.tables, parsed);
+  }
+
+  remove(key: string): void {
+    this.#createRevisions.delete(key);
+    removeKey(this.tables, key);
+  }
+}
+
+/** Plans until there is nothing left to write. Applies the writes of each pass to the draft. */
+function passes({ clock }: OpContext, draft: Draft, revision: number): { actions: ClusterAction[]; blocked: Blocked[] } {
+  const actions: ClusterAction[] = [];
+  let blocked: Blocked[] = [];
+  for (let pass = 0; pass < maxPasses; pass++) {
+    const at = revision + pass;
+    const plan = planCluster({
+      revision: at,
+      nowMs: clock.now(),
+      monotonicMs: clock.monotonic(),
+      nonce: 'preview',
+      newUid: 'preview0',
+      schedules: cronSchedules,
+      tables: draft.tables,
+      memory: emptyMemory(),
+    });
+    blocked = plan.blocked;
+    actions.push(...plan.actions);
+    const writes = plan.actions.flatMap((action) => action.writes);
+    if (writes.length === 0) break;
+    for (const { key, record } of writes) {
+      if (record) draft.put(key, encodeRecord(record), at + 1);
+      else draft.remove(key);
+    }
+  }
+  return { actions, blocked };
+}

@@ -1,0 +1,257 @@
+// Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two services, and
+// policies without effect, or with more effect than expected.
+// Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
+// document needs the check.
+import type { Change } from './change.ts';
+import { calledProtocolOf, dataVolumes, extraPortsOf, replicasOf, shareableVolumes, timingsOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { adviceOn, nextStep } from '#model/reasons/advice.ts';
+import { editCommand } from '#model/reasons/commands.ts';
+import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { cycleOf } from '#plan/cluster/services/dependencies.ts';
+import { doublesWarning } from '#plan/cluster/nodes/disconnect.ts';
+import { describeConflict, settleRoutes } from '#plan/cluster/ingress.ts';
+import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
+import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
+import { anyService } from '#plan/security/policy-order.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
+
+const serviceOf = (change: Change): Service => change.record as Service;
+
+/** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
+export async function addWarnings(context: OpContext, changes: readonly Change[]): Promise<void> {
+  const changed = (kind: string): Change[] => changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
+  const services = changed('service');
+  await checkDependencies(
+    context,
+    changes,
+    services.filter((change) => [...(serviceOf(change).after ?? []), ...(serviceOf(change).upstreams ?? [])].length > 0),
+  );
+  await checkPorts(context, changes, services);
+  for (const change of services) await remarkData(context, change);
+  await remarkShared(context, changes, services);
+  await remarkRoutes(context, changes, services);
+  const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
+  const policies = changed('policy');
+  const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
+  const calling = services.filter((change) => (serviceOf(change).upstreams ?? []).length > 0);
+  if ([limited, policies, closing, calling].every(({ length }) => length === 0)) return;
+  const given = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
+  const found = given ? undefined : await readOne(context, 'cluster', []);
+  const meta = given ?? ((found && entryOf(found)?.record) as ClusterMeta | undefined);
+  for (const change of limited) {
+    const warning = doublesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
+    if (warning !== undefined) change.notes.push(`$.disconnect: ${warning}`);
+  }
+  const written = policies.map((change) => change.record as MTLSPolicy);
+  for (const change of closing) await remarkClosing(context, change, written);
+  const isOfMesh = policies.length + calling.length > 0;
+  const all = isOfMesh ? await policiesWith(context, written) : [];
+  const known = isOfMesh ? await servicesWith(context, changes) : undefined;
+  for (const change of calling)
+    if (meta) remarkRefused(change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
+  for (const change of policies) {
+    const { access, environment, mode, mtls_required: required, ...pair } = change.record as MTLSPolicy;
+    const { source_service: source, target_service: target } = pair;
+    if (mode === 'disabled' && required)
+      change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
+    for (const name of new Set([source, target]))
+      if (![anyService, peopleCaller, reservedService].includes(name) && !known?.has(name))
+        change.notes.push(`this policy has no effect until the service ${name} exists`);
+    if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
+      change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
+    if (meta && environment !== meta.environment)
+      change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
+    else if (meta) {
+      const { environment: own } = meta;
+      remarkAnonymous(change, {
+        environment: own,
+        policies: all,
+        meshAccess: meshAccessOf(meta),
+        target,
+        targetService: known?.get(target),
+      });
+    }
+  }
+}
+
+/** Throws if a service has an upstream that can't be called, and adds a note to each service that can't be called any more. */
+async function checkPorts(context: OpContext, changes: readonly Change[], changed: readonly Change[]): Promise<void> {
+  const isPortless = (record: Change['base']): boolean => record !== undefined && calledProtocolOf(record as Service) === undefined;
+  const portless = changed.filter(({ record }) => isPortless(record));
+  for (const change of portless)
+    if (serviceOf(change).kind !== 'job' && !isPortless(change.base)) change.notes.push('it has no ports, so no other service can call it');
+  const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
+  if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
+  const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
+  for (const [name, caller] of all)
+    for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
+      const target = all.get(service);
+      if (!names.has(name) && !names.has(service)) continue;
+      if (target && port !== undefined && !extraPortsOf(target).some((one) => one.port === port))
+        throw new PhotonError(
+          'invalid_record',
+          `$.upstreams[${at}]: ${name} can't call port ${port} of ${service}, which does not have it`,
+          {
+            where: `service/${name}`,
+            expected: `one of the extra_ports of ${service}, or no port for its main one`,
+          },
+        );
+      if (!isPortless(target)) continue;
+      throw new PhotonError('invalid_record', `$.upstreams[${at}]: ${name} can't call ${service}, which has no ports`, {
+        where: `service/${name}`,
+        expected: 'a service with protocol and ports',
+      });
+    }
+}
+
+/** Adds a note for each upstream that refuses the service's calls. */
+function remarkRefused(
+  change: Change,
+  query: Omit<AccessQuery, 'target'>,
+  known: Awaited<ReturnType<typeof servicesWith>> | undefined,
+): void {
+  const { name, upstreams = [] } = serviceOf(change);
+  for (const { service: target } of upstreams) {
+    const targetService = known?.get(target);
+    const { allowed, rule } = accessOf({ ...query, target, targetService }, name);
+    if (allowed || targetService?.mesh_mode === 'none') continue;
+    change.notes.push(
+      `$.upstreams: ${target} refuses calls of ${name}, by ${describeAccess(rule)}; to allow them, apply an MTLSPolicy with access: allow`,
+    );
+  }
+}
+
+/** Adds a note if a target refuses its callers only because they use no certificates. */
+function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
+  const { speaks, rule } = resolvePolicy({ ...query, source: anyService });
+  const access = accessOf(query, undefined);
+  if (query.target === anyService || speaks === 'mtls' || access.allowed) return;
+  notes.push(
+    `${describeRule(rule)} lets callers of ${query.target} use ${speaks}, which does not identify them: all are refused by ${describeAccess(access.rule)}`,
+  );
+}
+
+const isClosed = (record: Change['base']): boolean => (record as ClusterMeta | undefined)?.mesh_access === 'deny';
+
+/** Adds notes about calls of the last day that a cluster with `mesh_access: deny` refuses. */
+async function remarkClosing(context: OpContext, { notes, record }: Change, written: readonly MTLSPolicy[]): Promise<void> {
+  const found = await readSuggestions(context, record as ClusterMeta, written);
+  const calls = [
+    ...found.policies.map(({ policy }) => `${policy.source_service} → ${policy.target_service}`),
+    ...found.anonymous.map(({ target }) => `callers without an identity → ${target}`),
+  ];
+  const [count, some] = [calls.length, calls.slice(0, 10).join(', ')];
+  if (count > 0)
+    notes.push(
+      `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
+    );
+  const incomplete = describeIncomplete(found);
+  if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
+}
+
+/** Adds a note to each changed service that does not get one of its routes. */
+async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+  if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
+  const entries = new Map<string, Entry<Service>>();
+  for (const found of await listKind(context, 'service')) {
+    const entry = entryOf(found) as Entry<Service> | undefined;
+    if (entry) entries.set(entry.key, entry);
+  }
+  for (const { manifest, record } of changes) {
+    const { key, kind } = manifest;
+    const created = { key, modRevision: 0, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
+    if (kind === 'service') entries.set(key, { ...(entries.get(key) ?? created), record: record as Service });
+  }
+  for (const conflict of settleRoutes(entries.values()).conflicts) {
+    const change = services.find(({ manifest }) => manifest.key === conflict.key);
+    const advice = adviceOn('route_conflict', { edit: editCommand('service', conflict.claim.service) });
+    change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+  }
+}
+
+/** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
+async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
+  const [before, after] = [base as Service | undefined, record as Service];
+  const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [string[], string[]];
+  if (had.length === 0 && (before || has.length === 0)) return;
+  const places = await dataOf(context, after.name);
+  if (places === undefined) return;
+  if (!before) notes.push(`its previous data is used again: ${places}; to start without it, delete these volumes first`);
+  const unused = had.filter((source) => !has.includes(source));
+  if (unused.length > 0) notes.push(`$.run.volumes: the data in ${unused.join(', ')} is no longer used, but kept: ${places}`);
+  else if (before && replicasOf(after) < replicasOf(before))
+    notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);
+}
+
+/** Adds a note to each service that now shares a volume with a service which these documents do not contain. */
+async function remarkShared(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+  const added = services.map((change) => {
+    const before = new Set(shareableVolumes((change.base as Service | undefined)?.run));
+    return [change, shareableVolumes(serviceOf(change).run).filter((source) => !before.has(source))] as const;
+  });
+  if (added.every(([, sources]) => sources.length === 0)) return;
+  const given = new Set(changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name));
+  const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
+  for (const [{ notes }, sources] of added)
+    for (const source of sources) {
+      const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source)).map(([name]) => name);
+      if (sharing.length > 0)
+        notes.push(
+          `$.run.volumes: ${source} is also used by ${sharing.join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
+        );
+    }
+}
+
+/** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
+export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
+  const volumes = (await listKind(context, 'volume', [service])).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
+  const places = volumes.map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
+  return places.length === 0 ? undefined : places.join(', ');
+}
+
+/** The services in the store and in the changes, by name; undefined for an invalid record. */
+async function servicesWith(context: OpContext, changes: readonly Change[]): Promise<ReadonlyMap<string, Service | undefined>> {
+  const there = (await listKind(context, 'service')).map(
+    (found) => [idsOfFound(found)[0] ?? '', entryOf(found)?.record as Service | undefined] as const,
+  );
+  const changed = changes.filter(({ manifest }) => manifest.kind === 'service').map(serviceOf);
+  return new Map([...there, ...changed.map((service) => [service.name, service] as const)]);
+}
+
+async function checkDependencies(context: OpContext, changes: readonly Change[], dependent: readonly Change[]): Promise<void> {
+  if (dependent.length === 0) return;
+  const after = new Map<string, readonly string[]>();
+  const known = new Set<string>();
+  for (const found of await listKind(context, 'service')) {
+    const ids = found.ok ? found.ids : found.invalid.ids;
+    known.add(ids['name'] ?? '');
+    const record = entryOf(found)?.record as Service | undefined;
+    if (record) after.set(record.name, record.after ?? []);
+  }
+  for (const change of changes) {
+    if (change.manifest.kind !== 'service') continue;
+    const service = serviceOf(change);
+    known.add(service.name);
+    after.set(service.name, service.after ?? []);
+  }
+  for (const change of dependent) {
+    const { name, after: names = [], upstreams = [] } = serviceOf(change);
+    const way = cycleOf(name, (one) => after.get(one) ?? []);
+    if (way)
+      throw new PhotonError('invalid_record', `$.after: ${explain('dependency_cycle', { services: way }).message}`, {
+        where: `${change.manifest.where}: ${change.manifest.name}`,
+        expected: 'services that do not wait for each other',
+        next: nextStep('dependency_cycle'),
+      });
+    const missing = names.filter((one) => !known.has(one));
+    if (missing.length > 0) change.notes.push(`$.after: no instance starts until these services exist: ${missing.join(', ')}`);
+    const uncalled = upstreams.flatMap(({ service }) => (known.has(service) ? [] : [service]));
+    if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
+  }
+}

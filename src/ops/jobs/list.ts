@@ -1,0 +1,54 @@
+// Lists jobs and their runs.
+import { PhotonError } from '#model/errors.ts';
+import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readValid } from '#ops/records/change.ts';
+import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/records/read.ts';
+import { newestFirst } from './find-run.ts';
+import { isOver } from './progress.ts';
+import type { RunDocument } from './runs.ts';
+
+/** A job with the state of its runs. */
+export interface JobSummary extends Pick<Service, 'schedule'>, Pick<ServiceStatus, 'next_run_at'> {
+  job: string;
+  /** The number of runs that have not ended. */
+  active: number;
+  last_run?: JobRun;
+}
+
+/** All jobs, sorted by name. Throws `invalid_argument` if the cluster does not exist. */
+export async function listJobs(context: OpContext): Promise<JobSummary[]> {
+  const [services, statuses, runs] = await Promise.all([
+    listKind(context, 'service'),
+    listKind(context, 'service-status'),
+    listKind(context, 'job-run'),
+  ]);
+  if (services.length === 0) await checkExists(context);
+  const jobs = services.flatMap((one) => {
+    const record = entryOf(one)?.record as Service | undefined;
+    return record?.kind === 'job' ? [record] : [];
+  });
+  const statusOf = new Map(statuses.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
+  return jobs.map(({ name, schedule }) => {
+    const own = newestFirst(runs.filter((one) => idsOfFound(one)[0] === name));
+    const valid = own.flatMap((one) => (entryOf(one)?.record as JobRun | undefined) ?? []);
+    const next = statusOf.get(name)?.next_run_at;
+    return {
+      job: name,
+      ...(schedule && { schedule }),
+      active: valid.filter((run) => !isOver(run)).length,
+      ...(valid[0] && { last_run: valid[0] }),
+      ...(next !== undefined && { next_run_at: next }),
+    };
+  });
+}
+
+/** A run, or the document of an invalid record. */
+export type ListedRun = RunDocument | { invalid: true; key: string };
+
+/** The runs of a job, newest first. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job. */
+export async function listRuns(context: OpContext, { job }: { job: string }): Promise<ListedRun[]> {
+  const { record: service } = await readValid(context, 'service', [job]);
+  if (service.kind !== 'job') throw new PhotonError('unsupported', 'is not a job', { where: `service/${job}` });
+  return newestFirst(await listKind(context, 'job-run', [job])).map(printable) as ListedRun[];
+}

@@ -1,0 +1,107 @@
+// Reads the last output of a run's tasks from the store.
+// Guarantees: uses only the output of the node that ran a task's last attempt. Each operation throws `not_found`, `invalid_record`, and
+// `invalid_argument` for a task that the run does not have.
+import { parseEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { JobOutput, JobRun } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { OpContext } from '#ops/context.ts';
+import { documentOf, listKind, reportedPrefixes } from '#ops/records/read.ts';
+import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
+import { latestRunOf, runIn } from './find-run.ts';
+import { isOver, newOutput } from './progress.ts';
+
+/** The output to read. */
+export interface OutputQuery {
+  /** `RUN`, `JOB/RUN`, or a job for its newest run. */
+  run: string;
+  /** Only the output of the task with this index. */
+  task?: number | undefined;
+}
+
+/** The first event: the run that the query means. */
+export interface RunEvent {
+  type: 'run';
+  run: JobRun;
+  /** The query named a job, and this is its newest run. */
+  newest: boolean;
+}
+
+/** Output of a task that earlier events did not have. */
+export interface OutputEvent extends Pick<JobOutput, 'task' | 'attempt' | 'text'> {
+  type: 'output';
+  /** The number of tasks of the run. */
+  tasks: number;
+  /** It is the first output of a later attempt. */
+  retried: boolean;
+  /** Output before this text is lost. */
+  missed: boolean;
+}
+
+async function* findRun(context: OpContext, { run: name, task }: OutputQuery): AsyncGenerator<RunEvent, JobRun> {
+  const { record: run } = await latestRunOf(context, name);
+  yield { type: 'run', run, newest: name.split('/').at(-1) !== run.run_id };
+  if (task !== undefined && run.tasks && !run.tasks.some(({ index }) => index === task)) {
+    throw new PhotonError('invalid_argument', `there is no task ${task}`, {
+      where: `job-run/${run.service}/${run.run_id}`,
+      expected: `0 to ${run.tasks.length - 1}`,
+    });
+  }
+  return run;
+}
+
+function isOutputOf({ run_id: id, service, tasks = [] }: JobRun, task: number | undefined, output: JobOutput): boolean {
+  if (task !== undefined && output.task !== String(task)) return false;
+  const node = tasks.find(({ index }) => String(index) === output.task)?.node_id;
+  return output.service === service && output.run_id === id && output.node_id === node;
+}
+
+/** Returns the documents with the output, sorted by task. */
+export async function* readJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent, JobOutput[]> {
+  const run = yield* findRun(context, query);
+  const found = await listKind(context, 'job-output', [run.service, run.run_id]);
+  return found
+    .flatMap((one) => (one.ok && one.kind === 'job-output' && isOutputOf(run, query.task, one.entry.record) ? [one.entry] : []))
+    .sort((a, b) => Number(a.record.task) - Number(b.record.task))
+    .map((entry) => documentOf('job-output', entry) as unknown as JobOutput);
+}
+
+/** Yields existing and new output, until the run ends or is deleted, or the signal fires. */
+export async function* followJobOutput(context: OpContext, query: OutputQuery): AsyncGenerator<RunEvent | OutputEvent | StoreEvent, void> {
+  const { clusterId } = context;
+  const run = yield* findRun(context, query);
+  const key = keyOf(clusterId, 'job-run', run.service, run.run_id);
+  const prefixes = reportedPrefixes(clusterId, 'job-output', [run.service, run.run_id]);
+  const seen = new Map<string, JobOutput>();
+  yield* stream<OutputEvent | StoreEvent, void>(context.signal, (emit, signal) =>
+    withMirror(context, [key, ...prefixes], emit, async (mirror) => {
+      const { promise: ended, resolve } = Promise.withResolvers<void>();
+      if (signal.aborted) resolve();
+      signal.addEventListener('abort', () => resolve(), { once: true });
+      await Promise.race([ended, mirror.ready.catch(() => resolve())]);
+      const check = (): void => {
+        const now = runIn(clusterId, mirror, key)?.record ?? run;
+        for (const kv of prefixes.flatMap((prefix) => [...mirror.entries(prefix)])) {
+          const parsed = parseEntry(clusterId, kv);
+          if (!parsed?.ok || parsed.kind !== 'job-output' || !isOutputOf(now, query.task, parsed.entry.record)) continue;
+          const { record } = parsed.entry;
+          const event = eventOf(now, seen.get(record.task), record);
+          seen.set(record.task, record);
+          if (event.retried || event.text !== '') emit(event);
+        }
+        // A run ends only after the complete output of its tasks is in the store.
+        if (isOver(now) || !mirror.get(key)) resolve();
+      };
+      check();
+      const changes = mirror.onChange(check);
+      await ended;
+      changes.cancel();
+    }),
+  );
+}
+
+function eventOf({ tasks = [] }: JobRun, before: JobOutput | undefined, { attempt, cut, task, text, ...now }: JobOutput): OutputEvent {
+  const retried = before !== undefined && before.instance_id !== now.instance_id;
+  const fresh = before && !retried ? newOutput(before.text, text) : { text, missed: cut === true };
+  return { type: 'output', task, ...(attempt !== undefined && { attempt }), tasks: tasks.length, retried, ...fresh };
+}

@@ -1,0 +1,96 @@
+// Starts and stops runs of jobs, and waits for their end.
+import { encodeRecord, type Entry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { JobRun } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import { commitChange } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { type Changed, changeRecord, readValid } from '#ops/records/change.ts';
+import { parseWholeIds } from '#ops/records/kinds.ts';
+import { documentOf } from '#ops/records/read.ts';
+import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { runIn, runOf } from './find-run.ts';
+import { isOver, runProgress } from './progress.ts';
+
+/** A run as `get` prints it. */
+export type RunDocument = JobRun & { kind: string; mod_revision: number };
+
+/** The longest possible delay of a timer. */
+const forEverMs = 2 ** 31 - 1;
+
+/** Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job. */
+export async function runJob(context: OpContext, { job }: { job: string }): Promise<Changed> {
+  const { record: service } = await readValid(context, 'service', [job]);
+  if (service.kind !== 'job') {
+    throw new PhotonError('unsupported', 'is not a job, and only jobs have runs', {
+      where: `service/${job}`,
+      next: 'To run it to completion, apply it with kind: Job',
+    });
+  }
+  const { modRevision, run } = await createRun(context, job);
+  return { kind: 'job-run', id: `${job}/${run.run_id}`, changed: true, mod_revision: modRevision };
+}
+
+/** Creates the record of a run. Throws `conflict` if its random id is in use. */
+export async function createRun(context: OpContext, name: string): Promise<{ run: JobRun; modRevision: number }> {
+  const { clock, clusterId, random } = context;
+  const now = timestamp(clock.now());
+  const tail = `-${now.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}-${random.hex(2)}`;
+  const runId = `${name.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+  const run: JobRun = { service: name, run_id: runId, trigger: 'operator', created_at: now, desired: 'running' };
+  const key = keyOf(clusterId, 'job-run', name, runId);
+  const outcome = await commitChange(context, { key, value: encodeRecord(run), expect: 0 }, undefined);
+  if (outcome.status === 'failed') throw outcome.error;
+  if (outcome.status !== 'done')
+    throw new PhotonError('conflict', 'a run with this id exists already', {
+      where: `job-run/${name}/${runId}`,
+      next: 'Run the command again',
+    });
+  return { run, modRevision: outcome.revision };
+}
+
+/** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. */
+export async function stopRun(context: OpContext, { run }: { run: string }): Promise<Changed> {
+  const { service, run_id: id } = (await runOf(context, run)).record;
+  return changeRecord(context, 'job-run', [service, id], (record) => (isOver(record) ? record : { ...record, desired: 'stopped' }));
+}
+
+/** The end of a wait for a run. The outcome is `done` only if the run succeeded. */
+export interface RunWaitResult extends WaitResult {
+  /** Its latest record; absent if that is deleted or invalid. */
+  run?: RunDocument;
+}
+
+/** Waits until the run `JOB/RUN` has ended; without `timeoutMs`, for any time. Throws `invalid_argument` for an incomplete id. */
+export async function* waitRun(
+  context: OpContext,
+  { run, timeoutMs = forEverMs }: { run: string; timeoutMs?: number | undefined },
+): AsyncGenerator<WaitEvent, RunWaitResult> {
+  const [service = '', id = ''] = parseWholeIds('job-run', run);
+  let last: Entry<JobRun> | undefined;
+  const rows = runRows(context, [{ service, run_id: id }], (seen) => (last = seen));
+  const result = yield* waitRows(context, rows, timeoutMs);
+  return { ...result, ...(last && { run: documentOf('job-run', last) as unknown as RunDocument }) };
+}
+
+/** The rows of a wait for runs. `see` gets each version of their records. */
+export function runRows(
+  { clusterId }: OpContext,
+  runs: readonly Pick<JobRun, 'service' | 'run_id'>[],
+  see?: (run: Entry<JobRun> | undefined) => void,
+): Rows {
+  const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
+  const rows = runs.map(({ run_id: id, service }, at) => {
+    const key = keys[at] ?? '';
+    const evaluate = (mirror: Mirror) => {
+      const run = runIn(clusterId, mirror, key);
+      see?.(run);
+      // Waits while the record is invalid, until the operator fixes or deletes it.
+      return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
+    };
+    return { name: id, about: `job-run/${service}/${id}`, evaluate };
+  });
+  return { rows, watched: keys };
+}

@@ -1,0 +1,108 @@
+// Deletes records, unless the cluster still needs them.
+// Guarantees: deletes a record only if it has not changed since the read.
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Volume } from '#model/generated.ts';
+import { idFields } from '#model/keys.ts';
+import { type Kind, kinds } from '#model/kinds.ts';
+import { dataOf } from '#ops/apply/warnings.ts';
+import { commitChange } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } from './kinds.ts';
+import { refuseNodeInUse } from './node-in-use.ts';
+import { entryOf, type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
+import type { Written } from './written.ts';
+
+/** The input of `deleteRecords`. */
+export interface DeleteInput {
+  kind: string;
+  /** Whole ids, such as `web` or `web/web-0-k3f9x2`; none for the cluster's record. */
+  ids: readonly string[];
+  /** Also deletes records of controllers and agents, and records that the cluster still needs. */
+  force?: boolean;
+}
+
+/**
+ * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes none if it throws:
+ * `not_found`, `invalid_argument`, or `unsupported` for a record that the cluster needs.
+ */
+export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
+  const kind = kindOf(input.kind);
+  if (!isOperatorKind(kind) && force !== true) {
+    throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`, {
+      where: kind,
+      next: 'Delete the record that it results from, or use --force',
+    });
+  }
+  const single = idFields(kind).length === 0;
+  if (args.length === 0 && !single)
+    throw new PhotonError('invalid_argument', `the id of the ${kind} is missing`, {
+      expected: `photoncloud-ctl delete ${kind} ${spelledIds(kind)}, with one or more ids`,
+    });
+  const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
+  const deletions: [Found, string | undefined][] = [];
+  for (const ids of named) {
+    const found = await readOne(context, kind, ids);
+    if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
+    if (force !== true) await checkMayGo(context, kind, ids, found);
+    deletions.push([found, await whatStays(context, kind, ids, found, named)]);
+  }
+  return Promise.all(deletions.map(([found, note]) => deleteFound(context, found, note)));
+}
+
+/** Describes data that remains after the deletion. `named`: all records to delete. */
+async function whatStays(
+  context: OpContext,
+  kind: Kind,
+  ids: readonly string[],
+  found: Found,
+  named: readonly string[][],
+): Promise<string | undefined> {
+  if (kind === 'service') {
+    const places = await dataOf(context, ids[0] ?? '');
+    return places && `its data is kept, and used if the service is applied again: ${places}; to start without it, delete these volumes`;
+  }
+  const volume = kind === 'volume' ? (entryOf(found)?.record as Volume | undefined) : undefined;
+  if (!volume) return undefined;
+  const sharing = await sharingWith(context, volume, new Set(named.map((other) => other.join('/'))));
+  const next =
+    sharing.length === 0
+      ? 'the next instance may start elsewhere, without them'
+      : `the next instance still starts there, because ${sharing.join(', ')} has data in the same volume`;
+  return `the files in ${volume.sources.join(', ')} stay on ${volume.node_id}; ${next}`;
+}
+
+/** Other data on the node in the same volumes, as `service/slot`, without those in `deleted`. */
+async function sharingWith(context: OpContext, { node_id: node, sources }: Volume, deleted: ReadonlySet<string>): Promise<string[]> {
+  const all = (await listKind(context, 'volume')).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
+  return all
+    .filter((other) => other.node_id === node && other.sources.some((source) => sources.includes(source)))
+    .map(({ service, slot }) => `${service}/${slot}`)
+    .filter((name) => !deleted.has(name));
+}
+
+/** Refuses to delete the cluster's meta record, or a node that still has instances or data. */
+async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
+  if (kind === 'cluster') {
+    throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
+      where: nameOf(kind, ids),
+      next: 'To delete it anyway, use --force',
+    });
+  }
+  if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
+}
+
+/** Deletes a record if it has not changed since the read. `note` describes what remains of it. Never rejects. */
+export async function deleteFound(context: OpContext, found: Found, note?: string): Promise<Written> {
+  const { key, modRevision } = found.ok ? found.entry : found.invalid;
+  const before = found.ok ? encodeRecord(found.entry.record) : found.invalid.text;
+  const outcome = await commitChange(context, { key, expect: modRevision }, before);
+  const record = { kind: kindOfFound(found), id: idsOfFound(found).join('/'), key };
+  if (outcome.status === 'failed')
+    return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
+  if (outcome.status === 'fenced') return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
+  const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
+  if (!current) return { ...record, action: 'deleted', ...(note !== undefined && { notes: [note] }) };
+  const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
+  return { ...record, action: 'conflict', error: { code: 'conflict', message } };
+}

@@ -1,0 +1,23 @@
+// The results of operations that write or delete several records, each of which may fail by itself.
+import type { ErrorCode } from '#model/errors.ts';
+import type { Kind } from '#model/kinds.ts';
+
+/** What happened to one record. */
+export interface Written {
+  kind: Kind;
+  /** Its ids, separated by slashes; empty for the cluster's record. */
+  id: string;
+  key: string;
+  action: 'created' | 'updated' | 'unchanged' | 'deleted' | 'conflict' | 'failed';
+  /** The mod_revision that has the desired state; absent after a deletion or an error. */
+  mod_revision?: number;
+  /** Only with `conflict` and `failed`. `where`: the place of the document. `next`: the operator's next step. */
+  error?: { code: ErrorCode; message: string; where?: string; next?: string };
+  /** Warnings for the operator, such as ignored fields or data that remains. */
+  notes?: string[];
+}
+
+/** Whether every record has its desired state. */
+export function isComplete(records: readonly Written[]): boolean {
+  return records.every(({ error }) => error === undefined);
+}

@@ -1,0 +1,79 @@
+// Converts a bundle of compose files to records.
+import { checkBundle, type ComposeBundle, inputOf, isRefused } from '#compose/bundle.ts';
+import { type Conversion, convertCompose } from '#compose/convert.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { ownField } from '#model/json.ts';
+import type { OpContext } from '#ops/context.ts';
+import { documentOf } from '#ops/records/read.ts';
+import { portsOfImage } from '#plan/stacks/deploy.ts';
+import type { FindingEvent, MessageEvent } from './events.ts';
+
+/** The input of `convertBundle`. */
+export interface ConvertInput {
+  bundle: ComposeBundle;
+  /** The stack that all services belong to. */
+  stack?: string | undefined;
+  /** Also creates the policies that let the services call each other in a cluster of this environment. */
+  environment?: MTLSPolicy['environment'] | undefined;
+}
+
+/**
+ * Yields the findings and returns the records. If the ports of an image are unknown, uses those of the `running` services with another
+ * version of it. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the findings if a key is refused.
+ */
+export function* convertRecords(
+  { bundle, environment, stack }: ConvertInput,
+  running: readonly Service[],
+): Generator<FindingEvent | MessageEvent, Conversion> {
+  if (stack !== undefined) checkStackName(stack);
+  checkBundle(bundle);
+  const input = { ...inputOf(bundle), ...(environment && { environment }), ...(stack !== undefined && { stack }) };
+  let result = convertCompose(input);
+  const exposed = new Map<string, number[]>();
+  for (const image of new Set(isRefused(result) ? [] : result.unknownPorts)) {
+    const declared = (ownField(bundle.image_ports, image) as ComposeBundle['image_ports'][string] | undefined) ?? {
+      error: 'the bundle does not have them',
+    };
+    const ports = Array.isArray(declared) ? declared : portsOfImage(image, running);
+    exposed.set(image, ports);
+    if (Array.isArray(declared)) continue;
+    const kept = ports.length === 0 ? '' : `, so it keeps ${ports.join(', ')}`;
+    yield { type: 'warning', message: `could not read the ports of ${image}${kept}: ${declared.error}` };
+  }
+  if (exposed.size > 0) result = convertCompose({ ...input, exposed });
+  for (const finding of result.findings) yield { type: 'finding', ...finding };
+  if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
+  return result;
+}
+
+function checkStackName(name: string): void {
+  if (/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/.test(name)) return;
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a stack`, {
+    expected: 'up to 40 lower-case letters, digits and hyphens, such as immich',
+  });
+}
+
+/** Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as `convertRecords`. */
+export async function* convertBundle(
+  _context: Partial<OpContext>,
+  input: ConvertInput,
+): AsyncGenerator<FindingEvent | MessageEvent, Record<string, unknown>[]> {
+  const { environment } = input;
+  if (environment !== undefined && !['dev', 'stg', 'prod', 'test'].includes(environment))
+    throw new PhotonError('invalid_argument', `${JSON.stringify(environment)} is not an environment`, {
+      expected: 'dev, stg, prod or test',
+    });
+  const { policies, services } = yield* convertRecords(input, []);
+  if (!environment && services.length > 1)
+    yield { type: 'warning', message: 'If your cluster refuses calls without a policy, add --environment ENV to print policies too' };
+  const documents = [...services.map(serviceDocument), ...policies.map((record) => documentOf('policy', { record, modRevision: 0 }))];
+  return documents.map(({ mod_revision: _none, ...document }) => document);
+}
+
+/** Without ports, a service needs no protocol either. */
+function serviceDocument(record: Service): Record<string, unknown> {
+  const document = documentOf('service', { record, modRevision: 0 });
+  const { ports: _ports, protocol: _protocol, ...portless } = document;
+  return Object.keys(record.ports).length === 0 ? portless : document;
+}

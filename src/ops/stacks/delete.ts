@@ -1,0 +1,62 @@
+// Deletes the services, jobs and policies of a stack. The data of its volumes stays.
+import { count } from '#model/count.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Volume } from '#model/generated.ts';
+import type { OpContext } from '#ops/context.ts';
+import { deleteFound } from '#ops/records/delete.ts';
+import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import type { StackEvent } from './events.ts';
+import { findStack } from './records.ts';
+
+/** Data of a deleted service that stays on a node; `id` is `SERVICE/SLOT`. */
+export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
+  kind: 'volume';
+  id: string;
+  action: 'kept';
+}
+
+/** Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an `invalid_argument` that lists the services. */
+export async function* deleteStack(
+  context: OpContext,
+  { force, stack }: { stack: string; force?: boolean },
+): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
+  const { policies, services } = yield* findStack(context, stack);
+  const names = services.map((one) => idsOfFound(one)[0] ?? '');
+  if (force !== true)
+    throw new PhotonError('invalid_argument', `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`, {
+      where: `stack ${stack}`,
+      next: 'To delete them, add --force. The data in their volumes stays',
+    });
+  const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
+  yield { type: 'deleted', records };
+  const volumes = (await listKind(context, 'volume')).flatMap((one) => (entryOf(one)?.record as Volume | undefined) ?? []);
+  const kept = volumes.filter(({ service }) => names.includes(service));
+  if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };
+  const shared = sharedWithOthers(kept, volumes);
+  if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
+  const places = kept.map(
+    ({ node_id, service, slot, sources }): KeptVolume => ({ kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources }),
+  );
+  return [...records, ...places];
+}
+
+/** Data of other services in the same volumes or directories of a node. */
+function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): string[] {
+  const others = all.filter((other) => !kept.includes(other));
+  return others.flatMap(({ node_id: node, service, slot, sources }) => {
+    const common = sources.filter((source) => kept.some((one) => one.node_id === node && one.sources.includes(source)));
+    return common.length === 0 ? [] : [`${common.join(', ')} on ${node} (${service}/${slot})`];
+  });
+}
+
+function describeData(volumes: readonly Volume[]): string[] {
+  const places = volumes.map(({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`);
+  const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter((source) => !source.startsWith('/'));
+  return [
+    'Its data stays, and is used if you deploy the stack again:',
+    ...places,
+    ...(names.length > 0 ? ['To delete volumes with their data, when their services have ended:'] : []),
+    ...names.map((name) => `  photoncloud-ctl volume delete ${name} --force`),
+  ];
+}

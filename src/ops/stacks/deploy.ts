@@ -1,0 +1,168 @@
+// Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes what is left over.
+// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none.
+import type { ComposeBundle } from '#compose/bundle.ts';
+import type { Conversion } from '#compose/convert.ts';
+import { count } from '#model/count.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { AnyRecord, Kind } from '#model/kinds.ts';
+import { type Change, plannedOf } from '#ops/apply/change.ts';
+import type { Manifest } from '#ops/apply/manifest.ts';
+import { type Preview, previewChanges } from '#ops/apply/preview.ts';
+import { planChanges, writeChanges } from '#ops/apply/write.ts';
+import type { OpContext } from '#ops/context.ts';
+import { createRun, runRows } from '#ops/jobs/runs.ts';
+import { readValid } from '#ops/records/change.ts';
+import { deleteFound } from '#ops/records/delete.ts';
+import { nameOf, parseWholeIds } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, type Found, listKind, readOne } from '#ops/records/read.ts';
+import { isComplete, type Written } from '#ops/records/written.ts';
+import { type Wait, waitRows } from '#ops/wait/rows.ts';
+import { serviceRows } from '#ops/wait/services.ts';
+import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { convertRecords } from './convert.ts';
+import type { StackEvent } from './events.ts';
+import { readStack, type StackRecords } from './records.ts';
+
+/** The input of `deployStack` and `diffStack`. */
+export interface DeployInput {
+  stack: string;
+  bundle: ComposeBundle;
+  /** Also deletes the services that the compose files no longer have. */
+  prune?: boolean;
+}
+
+async function* planStack(
+  context: OpContext,
+  { bundle, prune, stack }: DeployInput,
+): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers }> {
+  await checkExists(context);
+  const { environment } = (await readValid(context, 'cluster', [])).record;
+  const present = yield* readStack(context, stack);
+  const services = recordsOf<Service>(present.services);
+  // Without a name, the conversion would create services that belong to no stack.
+  if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
+  const desired = yield* convertRecords({ bundle, stack, environment }, services);
+  const changes = await planChanges(context, manifestsOf(context, stack, desired));
+  refuseForeign(stack, changes);
+  return { changes, present, left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }) };
+}
+
+/** What `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`. */
+export async function* diffStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
+  const { changes, left } = yield* planStack(context, input);
+  const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
+  return { ...(await previewChanges(context, changes)), warnings };
+}
+
+/**
+ * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
+ * Throws `invalid_record` after the findings if a key is refused, and `invalid_argument` if a record belongs to another stack or to none.
+ */
+export async function* deployStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
+  const { changes, left, present } = yield* planStack(context, input);
+  yield { type: 'planned', changes: changes.map(plannedOf) };
+  const written = yield* write(context, changes);
+  if (!isComplete(written)) return written;
+  const prune = input.prune === true;
+  if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
+  const unused = new Set<AnyRecord | undefined>([...(prune ? left.services : []), ...left.policies]);
+  const found = [...present.services, ...present.policies].filter((one) => unused.has(entryOf(one)?.record));
+  const records = await Promise.all(found.map((one) => deleteFound(context, one)));
+  yield { type: 'deleted', records };
+  return [...written, ...records];
+}
+
+const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
+const isJob = (change: Change): boolean => isService(change) && (change.record as Service).kind === 'job';
+
+function recordsOf<R>(found: readonly Found[]): R[] {
+  return found.flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
+}
+
+function manifestsOf({ clusterId }: OpContext, stack: string, { policies, services }: Conversion): Manifest[] {
+  const manifestOf = (kind: Kind, id: string, record: AnyRecord): Manifest => {
+    return { kind, ids: [id], key: keyOf(clusterId, kind, id), name: nameOf(kind, [id]), record, where: `stack ${stack}` };
+  };
+  return [
+    ...services.map((record) => manifestOf('service', record.name, record)),
+    ...policies.map((record) => manifestOf('policy', record.policy_id, record)),
+  ];
+}
+
+function refuseForeign(stack: string, changes: readonly Change[]): void {
+  const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;
+  const foreign = changes.find((change) => change.readAt > 0 && ownerOf(change) !== stack);
+  if (!foreign) return;
+  const { base, manifest } = foreign;
+  const owner = ownerOf(foreign);
+  // An invalid record may belong to any stack.
+  const state = base === undefined ? 'is invalid' : `belongs to ${owner === undefined ? 'no stack' : `the stack ${owner}`}`;
+  throw new PhotonError('invalid_argument', `${manifest.name} exists already and ${state}; nothing was written`, {
+    where: `stack ${stack}`,
+    next: `Deploy under another name, or delete it first: photoncloud-ctl delete ${manifest.name}`,
+  });
+}
+
+/** Jobs start before the services that wait for them change: these would otherwise start after a run of the previous revision. */
+async function* write(context: OpContext, changes: readonly Change[]): AsyncGenerator<StackEvent, Written[]> {
+  const isFirst = (change: Change): boolean => !isService(change) || isJob(change);
+  const others = changes.filter((change) => !isFirst(change));
+  const first = await writeChanges(context, changes.filter(isFirst));
+  yield { type: 'written', records: first };
+  if (!isComplete(first)) {
+    const message = 'The other services were not changed, because they come after jobs and policies; to continue, deploy again';
+    if (others.length > 0) yield { type: 'warning', message };
+    return first;
+  }
+  const runs: Written[] = [];
+  for (const { record } of changes.filter(isJob)) {
+    const run = await ensureRun(context, record as Service);
+    runs.push(run);
+    yield { type: 'written', records: [run] };
+  }
+  const last = await writeChanges(context, others);
+  yield { type: 'written', records: last };
+  return [...first, ...last, ...runs];
+}
+
+/** Starts a run, unless one for this revision of the job runs or has succeeded. */
+async function ensureRun(context: OpContext, job: Service): Promise<Written> {
+  const current = currentRun(job, await runsOf(context, job.name));
+  const { run_id: id } = current ?? (await createRun(context, job.name)).run;
+  const key = keyOf(context.clusterId, 'job-run', job.name, id);
+  return { kind: 'job-run', id: `${job.name}/${id}`, key, action: current ? 'unchanged' : 'created' };
+}
+
+/** Without those of a deleted job of the same name, which the controller ends or forgets. */
+async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
+  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
+  const since = (service && entryOf(service)?.createRevision) ?? 0;
+  return recordsOf<JobRun>(runs.filter((run) => (entryOf(run)?.createRevision ?? 0) > since));
+}
+
+const toPrune = 'to delete them, add --prune';
+
+function describeLeftovers({ services }: Leftovers, next: string): string[] {
+  if (services.length === 0) return [];
+  const names = services.map(({ name }) => name).join(', ');
+  const are = services.length === 1 ? 'is' : 'are';
+  return [`${count(services.length, 'service')} of the stack ${are} not in the compose files any more: ${names}; ${next}`];
+}
+
+/** Waits until the runs in the result of `deployStack` have succeeded, and its services are ready. Fails if one of them does. */
+export async function* waitDeployed(
+  context: OpContext,
+  { deployed, timeoutMs }: { deployed: readonly Written[]; timeoutMs: number },
+): Wait {
+  const runs = deployed
+    .filter(({ kind }) => kind === 'job-run')
+    .map(({ id }) => parseWholeIds('job-run', id))
+    .map(([service = '', id = '']) => ({ service, run_id: id }));
+  const targets = deployed.flatMap(({ id, kind, mod_revision: modRevision }) =>
+    kind === 'service' && modRevision !== undefined && !runs.some(({ service }) => service === id) ? [{ service: id, modRevision }] : [],
+  );
+  const parts = [runRows(context, runs), serviceRows(context, targets)];
+  return yield* waitRows(context, { rows: parts.flatMap(({ rows }) => rows), watched: parts.flatMap(({ watched }) => watched) }, timeoutMs);
+}

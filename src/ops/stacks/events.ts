@@ -1,0 +1,22 @@
+// The progress of operations on stacks.
+import type { Finding } from '#compose/file/findings.ts';
+import type { PlannedChange } from '#ops/apply/change.ts';
+import type { Written } from '#ops/records/written.ts';
+
+/** `warning`: a problem that the operator may have to fix. `note`: a fact or a next step. */
+export interface MessageEvent {
+  type: 'warning' | 'note';
+  message: string;
+}
+
+/** What became of a key of a compose file. */
+export interface FindingEvent extends Finding {
+  type: 'finding';
+}
+
+/** `planned` comes before the first write; `written` and `deleted` have the records of one step. */
+export type StackEvent =
+  | MessageEvent
+  | FindingEvent
+  | { type: 'planned'; changes: PlannedChange[] }
+  | { type: 'written' | 'deleted'; records: Written[] };

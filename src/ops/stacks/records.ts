@@ -1,0 +1,54 @@
+// The records of stacks, as the store has them.
+import { PhotonError } from '#model/errors.ts';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { nearest } from '#model/validation/did-you-mean.ts';
+import type { OpContext } from '#ops/context.ts';
+import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+import type { MessageEvent } from './events.ts';
+
+/** The valid records of one stack. */
+export interface StackRecords {
+  services: Found[];
+  policies: Found[];
+}
+
+function stackOf(found: Found): string | undefined {
+  return (entryOf(found)?.record as Service | MTLSPolicy | undefined)?.stack;
+}
+
+/** The services of each stack. Throws `invalid_argument` if the cluster does not exist. */
+export async function servicesByStack(context: OpContext): Promise<Map<string, Found[]>> {
+  const services = await listKind(context, 'service');
+  if (services.length === 0) await checkExists(context);
+  const stacks = new Map<string, Found[]>();
+  for (const one of services) {
+    const stack = stackOf(one);
+    if (stack !== undefined) stacks.set(stack, [...(stacks.get(stack) ?? []), one]);
+  }
+  return stacks;
+}
+
+/** Reads the records of a stack. Warns of invalid records, whose stack is unknown. */
+export async function* readStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
+  const [services, policies] = await Promise.all([listKind(context, 'service'), listKind(context, 'policy')]);
+  for (const one of services) {
+    const [id = ''] = idsOfFound(one);
+    if (!one.ok && id.startsWith(`${name}-`))
+      yield {
+        type: 'warning',
+        message: `service/${id} is left out, because its record is invalid; to fix it: photoncloud-ctl edit service ${id}`,
+      };
+  }
+  const ofStack = (found: Found): boolean => stackOf(found) === name;
+  return { services: services.filter(ofStack), policies: policies.filter(ofStack) };
+}
+
+/** As readStack, but throws `not_found` if there is no such stack. */
+export async function* findStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
+  const found = yield* readStack(context, name);
+  if (found.services.length + found.policies.length > 0) return found;
+  const near = nearest(name, (await servicesByStack(context)).keys());
+  throw new PhotonError('not_found', `there is no stack ${name} in cluster ${context.clusterId}${near ? `; did you mean ${near}?` : ''}`, {
+    next: 'To list all stacks: photoncloud-ctl stack list',
+  });
+}

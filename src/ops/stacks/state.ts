@@ -1,0 +1,75 @@
+// The state of the services of a stack.
+import { replicasOf } from '#model/defaults.ts';
+import type { Entry } from '#model/entry.ts';
+import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
+import { runProgress } from '#ops/jobs/progress.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
+
+/** The state of one service or job. */
+export interface ServiceState {
+  service: string;
+  state: 'ready' | 'succeeded' | 'waiting' | 'failed';
+  /** Ready instances; of a job, 1 if its last run succeeded. */
+  ready: number;
+  desired: number;
+  /** The image, or the command line of a process. */
+  image: string;
+  /** What the service waits for, or why it failed. */
+  reason?: string;
+}
+
+/** Whether a service is ready, or a job has succeeded. */
+export function isDone({ state }: ServiceState): boolean {
+  return state === 'ready' || state === 'succeeded';
+}
+
+/** The states of the valid services, in the same order. */
+export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
+  const [statuses, instances, runs] = await Promise.all([
+    listKind(context, 'service-status'),
+    listKind(context, 'instance'),
+    listKind(context, 'job-run'),
+  ]);
+  return services.flatMap((found) => {
+    const entry = entryOf(found) as Entry<Service> | undefined;
+    if (!entry) return [];
+    const own = (all: readonly Found[]): Found[] => all.filter((one) => idsOfFound(one)[0] === entry.record.name);
+    const valid = <R>(all: readonly Found[]): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
+    if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));
+    return stateOfService(entry, valid<ServiceStatus>(statuses)[0], {
+      valid: valid<ServiceInstance>(instances),
+      unreadable: own(instances).filter(({ ok }) => !ok).length,
+    });
+  });
+}
+
+function programOf(run: Service['run']): string {
+  return run?.image ?? (run?.command ?? []).join(' ');
+}
+
+function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
+  const common = { service: job.name, desired: 1, image: programOf(job.run) };
+  const last = lastRun(runs);
+  if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
+  const { state, text } = runProgress(last);
+  if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };
+  return { ...common, state, ready: 0, reason: `${last.run_id}: ${text}` };
+}
+
+function stateOfService(
+  { modRevision, record }: Entry<Service>,
+  status: ServiceStatus | undefined,
+  instances: { valid: readonly ServiceInstance[]; unreadable: number },
+): ServiceState {
+  const { name, run } = record;
+  const replicas = run && { replicas: replicasOf(record) };
+  const observed = { service: modRevision, status, instances: instances.valid, unreadable: instances.unreadable, ...replicas };
+  const { state, text } = progressOf({ service: name, modRevision }, observed);
+  const common = { service: name, ready: status?.ready ?? 0, desired: replicas?.replicas ?? status?.desired ?? 0, image: programOf(run) };
+  if (state === 'done') return { ...common, state: 'ready' };
+  const found = status && obstacleOf(name, status, instances.valid);
+  return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text };
+}

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const sourceOf = (document: unknown) => ({ file: 'shop.yaml', text: JSON.stringify(document) });
+const web = { kind: 'Service', name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'web:1' } };
+
+export const tour: Tour = async (ops, context) => {
+  await assert.rejects(ops.applyDocuments(context, { sources: [sourceOf(web)] }), /cluster demo has no meta record/);
+  await assert.rejects(ops.applyDocuments(context, { sources: [null as never] }), { code: 'invalid_argument' });
+  const sources = [sourceOf([{ kind: 'Cluster', cluster_id: 'demo', environment: 'dev' }, web])];
+  const actions = (records: readonly { action: string }[]): string[] => records.map(({ action }) => action);
+  assert.deepEqual(actions((await ops.diffDocuments(context, { sources })).changes), ['create', 'create']);
+  assert.deepEqual(actions(await ops.applyDocuments(context, { sources })), ['created', 'created']);
+
+  const target = { kind: 'service', id: 'web' };
+  const { base, document } = await ops.readForEdit(context, target);
+  assert.deepEqual(document, web);
+  assert.deepEqual(actions(await ops.putRecord(context, { ...target, sources: [sourceOf({ ...web, replicas: 3 })] })), ['updated']);
+  assert.equal((await ops.writeEdit(context, { ...target, base, source: sourceOf({ ...web, drain_s: 5 }) })).changed, true);
+  assert.deepEqual((await ops.readForEdit(context, target)).document, { ...web, replicas: 3, drain_s: 5 });
+
+  await assert.rejects(ops.deleteRecords(context, { kind: 'cluster', ids: [] }), { code: 'unsupported' });
+  assert.deepEqual(actions(await ops.deleteRecords(context, { kind: 'service', ids: ['web'] })), ['deleted']);
+  await assert.rejects(ops.readForEdit(context, target), { code: 'not_found' });
+};

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import { keyOf } from '#model/keys.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const bundleOf = (text: string): ComposeBundle => ({
+  names: ['compose.yaml'],
+  directory: '/shop',
+  env_files: [],
+  profiles: [],
+  variables: { TAG: '1' },
+  files: { '/shop/compose.yaml': { kind: 'file', text } },
+  image_ports: { 'db:1': [5432] },
+});
+
+export const tour: Tour = async (ops, context) => {
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  const stack = 'shop';
+  const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
+  assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['ports'], { tcp: 5432 });
+  const refused = bundleOf('services: { db: { image: db, privileged: true } }');
+  await assert.rejects(collect(ops.deployStack(context, { stack, bundle: refused })), { code: 'invalid_record' });
+  assert.equal((await collect(ops.diffStack(context, { stack, bundle }))).result.changes[0]?.action, 'create');
+
+  const { result: deployed } = await collect(ops.deployStack(context, { stack, bundle }));
+  assert.deepEqual(
+    deployed.map(({ action, id }) => [id, action]),
+    [['shop-db', 'created']],
+  );
+  const waited = await settle(context, collect(ops.waitDeployed(context, { deployed, timeoutMs: 1000 })));
+  assert.deepEqual([waited.result.outcome, waited.result.pending], ['timed_out', { about: 'shop-db' }]);
+  assert.deepEqual(await ops.listStacks(context), [{ stack, ready: 0, services: 1, state: 'waiting' }]);
+  assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
+  assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
+  assert.deepEqual(await ops.listStacks(context), []);
+};

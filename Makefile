@@ -30,7 +30,7 @@ node_modules/.setup: package.json package-lock.json
 	npm ci --no-fund --no-audit
 	@touch $@
 
-$(validators): node_modules/.setup schemas/validators.ts $(wildcard schemas/*.json */config-schema.ts src/cli/config-schema.ts)
+$(validators): node_modules/.setup schemas/validators.ts src/model/drivers.ts $(wildcard schemas/*.json */config-schema.ts src/cli/config-schema.ts)
 	node schemas/validators.ts
 	@touch $@
 
@@ -45,6 +45,7 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node schemas/generate.ts --check
 	node schemas/etcd-messages.ts --check
 	node .ci/words.ts
+	node .ci/drivers.ts
 	node schemas/docs.ts --check
 
 # The tests run beside the checks, some of which use a single processor.

@@ -3,7 +3,7 @@
 import type { Handlers } from '#loop/executor.ts';
 import type { CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { DriverName } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
 import type { NodeAction } from '#plan/node/snapshot.ts';
 import { fullReference } from '#plan/shared/image.ts';

@@ -1,5 +1,7 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
 import { standardCapabilities } from '#model/defaults.ts';
+import { driverNames } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
 
 const path = { type: 'string', pattern: '^/', description: 'a path that begins with /' } as const;
@@ -34,6 +36,25 @@ function section(properties: Record<string, object>, required?: readonly string[
 /** A Unix socket's path has at most 107 bytes; this leaves room for the part below data_dir. */
 const longestDataDir = 107 - '/mesh/admin-0123456789abcdef.sock'.length;
 
+/** Each driver has a section with `enabled`, and with these settings. */
+const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
+  docker: {
+    socket: path,
+    network_pool: {
+      type: 'string',
+      pattern: '^[0-9.]+/[0-9]+$',
+      default: '10.210.0.0/16',
+      description: 'a subnet such as 10.210.0.0/16',
+    },
+    network_prefix: { type: 'integer', minimum: 16, maximum: 29, default: 26 },
+    debug_image: { type: 'string', minLength: 1, maxLength: 512, default: 'busybox' },
+  },
+  process: {
+    user,
+    uid_range: section({ from: uid(66_000), to: uid(79_999) }),
+  },
+};
+
 export const schema: ConfigSchema = {
   type: 'object',
   additionalProperties: false,
@@ -43,23 +64,7 @@ export const schema: ConfigSchema = {
     cluster: clusterSection,
     node: section({ node_id: nodeId, follow_address: { type: 'boolean', default: false } }, ['node_id']),
     controller: section({ api: oneOrMore }, ['api']),
-    docker: section({
-      enabled: flag,
-      socket: path,
-      network_pool: {
-        type: 'string',
-        pattern: '^[0-9.]+/[0-9]+$',
-        default: '10.210.0.0/16',
-        description: 'a subnet such as 10.210.0.0/16',
-      },
-      network_prefix: { type: 'integer', minimum: 16, maximum: 29, default: 26 },
-      debug_image: { type: 'string', minLength: 1, maxLength: 512, default: 'busybox' },
-    }),
-    process: section({
-      enabled: flag,
-      user,
-      uid_range: section({ from: uid(66_000), to: uid(79_999) }),
-    }),
+    ...Object.fromEntries(driverNames.map((driver) => [driver, section({ enabled: flag, ...driverSettings[driver] })])),
     // A new rule also needs a field in the record of nodes.
     policy: section({
       root_processes: { type: 'boolean', default: false },

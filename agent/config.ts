@@ -1,7 +1,7 @@
 // Reads node-agent.toml, checks it and applies defaults.
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { NodePolicy } from '#model/generated.ts';
+import type { DriverName, NodePolicy } from '#model/generated.ts';
 import type { ImageSettings } from '#plan/node/images/unused-images.ts';
 import type { UidRange } from '#plan/node/process-users.ts';
 import type { AcmeSettings } from '#plan/node/snapshot.ts';
@@ -9,7 +9,8 @@ import { validate } from './config-validator.ts';
 
 export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';
 
-export interface AgentConfig {
+/** The content of node-agent.toml with its defaults. Each driver has a section. */
+export interface AgentConfig extends Partial<Record<DriverName, { enabled: boolean }>> {
   /** The file's path. */
   file?: string;
   data_dir: string;

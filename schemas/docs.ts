@@ -1,8 +1,9 @@
 // Generates docs/records.md from the schemas in this directory, and docs/metrics.md from the programs; with --check it only compares.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isReportedKind } from '#model/keys.ts';
+import { abilitiesOf, driverFields, driverNames } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
-import { dockerOnly } from '#model/validation/rules.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { metricsPage } from './metrics.ts';
 
@@ -83,7 +84,7 @@ Every record is one JSON object under one key of the store. The schemas in \`sch
 Besides the schema, these rules apply:
 
 - The ids in a record match its key, and the record has at most 1.4 MiB.
-- A Service has the port of its protocol. If nothing calls it, it has \`ports: {}\` and \`protocol: tcp\`, which \`apply\` adds if a document has neither, and no field that needs a port. Driver docker needs an image; driver process needs a command and allows none of ${dockerOnly.map((field) => `\`${field}\``).join(', ')}.
+- A Service has the port of its protocol. If nothing calls it, it has \`ports: {}\` and \`protocol: tcp\`, which \`apply\` adds if a document has neither, and no field that needs a port. Driver ${driverNames.map(needsOf).join('; driver ')}.
 - \`update\` allows at least one instance to be replaced. Placement constraints are \`label==value\`, \`label!=value\` or \`label in (a, b)\`.
 - Routes, upstreams, binds and mounts are unique. A Service cannot be named \`ingress\`. \`port_range.from\` is not above \`port_range.to\`.
 
@@ -131,4 +132,10 @@ for (const [name, page] of Object.entries(pages)) {
     process.stderr.write(`docs/${name} is out of date: run \`make generate\`\n`);
     process.exitCode = 1;
   }
+}
+
+function needsOf(driver: DriverName): string {
+  const { fields, hasImage } = abilitiesOf({ driver });
+  const refused = driverFields.filter((field) => !fields.includes(field)).map((field) => `\`${field}\``);
+  return `${driver} needs ${hasImage ? 'an image' : 'a command'}${refused.length > 0 ? ` and allows none of ${refused.join(', ')}` : ''}`;
 }

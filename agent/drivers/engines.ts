@@ -1,6 +1,7 @@
 // The engines of a node's enabled drivers.
 // Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by its name alone.
-import { type DriverName, driverNames } from '#model/drivers.ts';
+import { driverNames } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Engine } from '#platform/ports.ts';
 

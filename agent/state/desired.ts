@@ -4,9 +4,8 @@
 import type { ConditionView } from '#plan/shared/conditions.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
-import type { DriverName } from '#model/drivers.ts';
 import { appAddrOf, timingsOf } from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, IngressTable, Node } from '#model/generated.ts';
+import type { Assignment, ClusterMeta, DriverName, IngressTable, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { defaultServiceRange } from '#model/service-range.ts';

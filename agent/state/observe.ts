@@ -4,7 +4,7 @@
 // the last answer while the next request runs, and a changed answer starts another pass.
 import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
-import type { DriverName } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { NodeSnapshot, Observed, ServedView } from '#plan/node/snapshot.ts';
 import { type Engines, listEngines } from '#agent/drivers/engines.ts';

@@ -1,9 +1,12 @@
-// Tests that every Engine must pass, real or simulated.
+// Tests that every driver must pass, for all that its row in the table of drivers claims. A simulated driver is only an engine.
 import assert from 'node:assert/strict';
-import { afterEach, describe, it } from 'node:test';
+import { afterEach, describe, it, type TestContext } from 'node:test';
+import type { Driver } from '#agent/drivers/driver.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
+import type { CheckFailure } from '#plan/shared/unit.ts';
 import type { PhotonError } from '#model/errors.ts';
-import { abilitiesOf, type DriverName } from '#model/drivers.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 
 export interface EngineUnderTest {
   /** The engine of a node. A second call with the same id returns another agent's view of the same machine. */
@@ -24,6 +27,15 @@ export interface EngineUnderTest {
   deaf(spec: UnitSpec): UnitSpec;
   /** An image on which no other one is built; default: that of the specs. */
   image?: string;
+}
+
+export interface DriverUnderTest extends EngineUnderTest {
+  /** The whole driver of `node-1`. */
+  driver(): Driver;
+  /** A POSIX shell that apps and the commands beside them can run, such as `['/bin/sh']`. */
+  shell: readonly string[];
+  /** The image with that shell, if the driver has images. */
+  shellImage?: string;
 }
 
 const { signal } = new AbortController();
@@ -236,5 +248,85 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
         assert.equal((await ofOtherNode.list()).length, 1);
         await ofOtherNode.remove(elsewhere.name);
       });
+  });
+}
+
+/** Tests a real driver: its engine, its health commands, and what people use. */
+export function driverConformance(name: DriverName, make: () => DriverUnderTest): void {
+  engineConformance(name, name, make);
+
+  describe(`driver ${name}`, () => {
+    const { schedulesChecks } = abilitiesOf({ driver: name });
+    const policy = { rules: () => ({}), admit: () => assert.fail('not for apps'), admitImage: () => Promise.resolve() };
+    const script = (text: string): string[] => [...make().shell, '-c', text];
+    /** Starts an app that prints two lines, and is busy until the test ends. */
+    const run = async (t: TestContext, instance: string, change: Partial<UnitSpec> = {}) => {
+      const test = make();
+      const driver = test.driver();
+      const engine = driver.engine ?? assert.fail('it is disabled');
+      const app = { command: script('echo one; echo two >&2; while :; do :; done'), args: [], stopSignal: 'SIGKILL' };
+      const image = test.shellImage !== undefined && { image: test.shellImage };
+      const id = await engine.create({ ...(await test.spec('node-1', instance)), ...app, ...image, ...change });
+      t.after(() => engine.remove(id));
+      await engine.start(id);
+      const unit = async () => (await engine.list()).find(({ labels }) => labels.instance === instance) ?? assert.fail('it is not listed');
+      return { test, driver, engine, unit };
+    };
+
+    it('reads both streams of an instance, and nothing of an unknown one', async (t) => {
+      const { test, driver, engine, unit } = await run(t, 'logs-1');
+      const lines = async (): Promise<string[]> => {
+        const texts: string[] = [];
+        const found = (await driver.readLogs('logs-1', { follow: false }, signal)) ?? assert.fail('it has no logs');
+        for await (const items of found) texts.push(...items.flatMap((item) => ('text' in item ? item.text : [])));
+        return texts;
+      };
+      await test.until('both lines', async () => (await lines()).length >= 2);
+      assert.deepEqual((await lines()).sort(), ['one', 'two']);
+      assert.deepEqual((await engine.output((await unit()).id)).text.trim().split('\n').sort(), ['one', 'two']);
+      assert.equal(await driver.readLogs('logs-2', { follow: false }, signal), undefined);
+    });
+
+    it('measures a running unit, and nothing of one that is gone', async (t) => {
+      const { test, driver, unit } = await run(t, 'usage-1');
+      const running = await unit();
+      const units = [{ ...running, id: '0'.repeat(64) }, running];
+      await test.until('its usage', async () => {
+        const [gone, { cpuS: cpu = 0, memoryBytes: memory = 0 } = {}] = await driver.measure(units);
+        assert.deepEqual(gone, {});
+        return cpu > 0 && memory > 0;
+      });
+    });
+
+    it('runs a command beside an app, and beside no other instance', async (t) => {
+      const { driver, unit } = await run(t, 'debug-1');
+      const { service } = (await unit()).labels;
+      const find = driver.openDebug(policy);
+      assert.deepEqual([await find(service, 'debug-2'), await find('other', 'debug-1')], [undefined, undefined]);
+      const target = (await find(service, 'debug-1')) ?? assert.fail('the app is not found');
+      const beside = await target.start({ command: script('read line; echo "read $line"; exit 3') }, signal);
+      try {
+        let printed = '';
+        beside.input.write('this\n');
+        await beside.output((_stream, bytes) => Promise.resolve(void (printed += bytes.toString())));
+        assert.deepEqual([printed, await beside.exitCode()], ['read this\n', 3]);
+      } finally {
+        await beside.remove();
+      }
+      assert.equal((await unit()).state, 'running');
+    });
+
+    it('reports a health command that passes, and the exit code and output of one that fails', async (t) => {
+      const failureOf = async (instance: string, command: string[]): Promise<CheckFailure | undefined> => {
+        const check = { command, intervalMs: 200, timeoutMs: 60_000, startPeriodMs: 0, retries: 1 };
+        const { test, engine, unit } = await run(t, instance, schedulesChecks ? { check } : {});
+        if (!schedulesChecks) return engine.check ? engine.check(instance, command, check.timeoutMs) : assert.fail('it has no check');
+        await test.until('the first check', async () => ((await unit()).health?.state ?? 'starting') !== 'starting');
+        return (await unit()).health?.failure;
+      };
+      assert.equal(await failureOf('check-1', script('exit 0')), undefined);
+      const failure = await failureOf('check-2', script('echo broken; exit 1'));
+      assert.deepEqual([failure?.exitCode, failure?.output.trim()], [1, 'broken']);
+    });
   });
 }

@@ -1,7 +1,7 @@
 // Measures the usage of the machine, and asks the drivers for that of their units.
 // Guarantees: never rejects; what can't be read is absent.
 import { stat, statfs } from 'node:fs/promises';
-import type { DriverName } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import type { Driver } from '#agent/drivers/driver.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import { usageOfMachine } from '#plan/usage/files.ts';

@@ -1,6 +1,8 @@
 // Steps of both demos: services that call each other, how their calls are secured, and how services are changed.
 // Guarantees: a failed check ends the demo.
 import { readFileSync } from 'node:fs';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAllDocuments, stringify } from 'yaml';
@@ -14,7 +16,7 @@ const examples = join(import.meta.dirname, '../../examples');
 /** The cluster that a demo runs on. */
 export interface Stage {
   cluster: Pick<Cluster, 'clusterId' | 'endpoints' | 'ctl' | 'ctlJson'>;
-  driver: 'docker' | 'process';
+  driver: DriverName;
   /** Sends a request to apigateway from outside. */
   call: (path: string) => Promise<Answer>;
   addressOf: (instance: Instance) => string;
@@ -43,12 +45,12 @@ export function check(isTrue: boolean, what: string): void {
 }
 
 /** The example services for a driver. With processes there is only one node, which already has a record. */
-function manifests(driver: 'docker' | 'process'): string {
-  const files = [...(driver === 'docker' ? ['nodes.yaml'] : []), 'services.yaml'];
+function manifests(driver: DriverName): string {
+  const files = [...(abilitiesOf({ driver }).hasImage ? ['nodes.yaml'] : []), 'services.yaml'];
   const documents = files.flatMap((file) =>
     parseAllDocuments(readFileSync(join(examples, file), 'utf8')).map((document) => document.toJS() as Record<string, unknown>),
   );
-  if (driver === 'process') for (const document of documents) runAsProcess(document);
+  if (!abilitiesOf({ driver }).hasImage) for (const document of documents) runAsProcess(document);
   return documents.map((document) => stringify(document)).join('---\n');
 }
 
@@ -122,10 +124,9 @@ export async function scaleAndUpdate({ cluster, driver, call }: Stage): Promise<
   say(await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify(scaledUp)));
   check((await readyInstances(cluster, 'creditservice', 5)).length === 5, 'creditservice has five ready instances');
   const previous = service['run'] as Record<string, unknown>;
-  const next =
-    driver === 'docker'
-      ? { ...previous, image: 'localhost/demo-app:2' }
-      : { ...previous, env: { ...(previous['env'] as object), VERSION: '2' } };
+  const next = abilitiesOf({ driver }).hasImage
+    ? { ...previous, image: 'localhost/demo-app:2' }
+    : { ...previous, env: { ...(previous['env'] as object), VERSION: '2' } };
   // Read the record again: an update based on the old version would be refused as stale.
   const scaled = await cluster.ctlJson<Record<string, unknown>>(['get', 'service', 'creditservice']);
   const updated = { kind: 'Service', ...scaled, run: next, metadata: { version: '2' } };

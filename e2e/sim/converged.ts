@@ -1,6 +1,7 @@
 // Checks that the cluster converged after the last fault. Each result describes a difference from the operator's desired state.
 import type { Scene } from './operations/scene.ts';
 import { parseKey, keyOf } from '#model/keys.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import { revisionOf } from '#model/digest.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { reservedService } from '#model/validation/rules.ts';
@@ -101,7 +102,7 @@ function assignmentsOn(history: History, nodeId: string): Assignment[] {
 function ofUnits(history: History, node: SimulatedNode): string[] {
   const found: string[] = [];
   const managed = assignmentsOn(history, node.id).filter(({ managed, run }) => managed && run);
-  const isProcess = ({ run }: Assignment): boolean => run?.driver === 'process';
+  const isProcess = ({ run = {} }: Assignment): boolean => !abilitiesOf(run).isContainer;
   const units = ownUnits(node);
   const running = new Map(units.map((unit) => [unit.labels.instance, unit]));
   for (const assignment of managed.filter((one) => !isProcess(one))) {

@@ -1,6 +1,7 @@
 // The operator of the simulated cluster: writes, edits, breaks and repairs records.
 // Guarantees: no edit writes an unchanged value; each edit is announced to the history, so that the laws can recognize it.
 import type { Node, Service, ServiceInstance } from '#model/generated.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import type { History } from './history.ts';
@@ -165,7 +166,7 @@ export class Operator {
     const build = String(++this.#edits);
     await this.change(name, (service) => {
       const run = { ...service.run, env: { BUILD: build } };
-      return { ...service, run: run.driver === 'process' ? run : { ...run, image } };
+      return { ...service, run: abilitiesOf(run).hasImage ? { ...run, image } : run };
     });
   }
 

@@ -1,6 +1,7 @@
 // Fills in the defaults of records. Only this file and the schemas contain default values; a test compares the two.
 // Resolved parts keep the field names of the records, so that they can be written to the store.
 import type * as t from './generated.ts';
+import { driverOfRun } from './drivers.ts';
 
 export interface Timings {
   lease_s: number;
@@ -129,7 +130,7 @@ export const defaultStopSignal = 'SIGTERM';
 
 /** A run spec with its defaults filled in. Fields without a default stay optional. */
 export interface ResolvedRun extends t.Run {
-  driver: 'docker' | 'process';
+  driver: t.DriverName;
   args: string[];
   env: Record<string, string>;
   secret_files: NonNullable<t.Run['secret_files']>;
@@ -178,7 +179,7 @@ export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined 
 export function resolveRun(run: t.Run): ResolvedRun {
   const sandbox = run.sandbox ?? {};
   return {
-    driver: run.driver ?? 'docker',
+    driver: driverOfRun(run),
     ...(run.image !== undefined && { image: run.image }),
     ...(run.command !== undefined && { command: run.command }),
     args: run.args ?? [],

@@ -1,9 +1,6 @@
 // What each driver can do. Validation, planners and the CLI read this table, and never compare a driver's name (ADR 11).
 // Guarantees: a driver of the schema does not compile without its row.
-import type { Assignment, Run } from './generated.ts';
-
-/** A way to run an app: a value of `run.driver`. */
-export type DriverName = NonNullable<Run['driver']>;
+import type { Assignment, DriverName, Run } from './generated.ts';
 
 /** Fields of `run` that only some drivers support. */
 export const driverFields = [

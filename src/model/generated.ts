@@ -64,6 +64,13 @@ export type Environment = 'dev' | 'stg' | 'prod' | 'test';
  */
 export type Hostname = string;
 /**
+ * A way to run an app.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "driver_name".
+ */
+export type DriverName = 'docker' | 'process';
+/**
  * RFC 3339 date and time with zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -1482,9 +1489,9 @@ export interface NodeReport {
   /**
    * Drivers that the agent runs.
    *
-   * @maxItems 2
+   * @maxItems 16
    */
-  drivers?: ('docker' | 'process')[];
+  drivers?: DriverName[];
   policy?: NodePolicy;
   /**
    * A TCP port.
@@ -1699,9 +1706,9 @@ export interface Node {
   /**
    * Drivers that this node's agent runs; absent until an agent has reported them.
    *
-   * @maxItems 2
+   * @maxItems 16
    */
-  drivers?: ('docker' | 'process')[];
+  drivers?: DriverName[];
   policy?: NodePolicy1;
   /**
    * A TCP port.

@@ -1,7 +1,7 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
 // conformance suite.
 import type { CallView } from '#model/sidecar-view.ts';
-import type { DriverName } from '#model/drivers.ts';
+import type { DriverName } from '#model/generated.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { FilterView } from '#plan/node/packet-filter/view.ts';

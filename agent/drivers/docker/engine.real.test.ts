@@ -23,7 +23,9 @@ import { createDockerEngine } from './engine.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
-import { engineConformance } from '#agent/testing/driver.conformance.ts';
+import { driverConformance } from '#agent/testing/driver.conformance.ts';
+import { driverContextOf } from '#agent/testing/driver-context.ts';
+import { openDockerDriver } from './driver.ts';
 
 const clusterId = `dt-${randomBytes(3).toString('hex')}`;
 const pool = '10.216.0.0/16';
@@ -85,7 +87,19 @@ describe('docker', () => {
   });
   after(() => handle?.stop());
 
-  engineConformance('docker', 'docker', () => ({
+  driverConformance('docker', () => ({
+    driver: () => {
+      const context = driverContextOf({
+        clusterId,
+        nodeId: 'node-1',
+        dataDir: join(tmpdir(), clusterId),
+        docker: { socket: handle.agentSocketPath, debug_image: benchImage },
+      });
+      // With a real clock, retries would continue after the engine has stopped, and the test would never end.
+      return openDockerDriver({ ...context, clock: new SimulatedClock() }) ?? assert.fail('it is disabled');
+    },
+    shell: ['/busybox', 'sh'],
+    shellImage: benchImage,
     engine: (nodeId) => engineOf(nodeId),
     spec: (nodeId, instance) => specOf(nodeId, instance),
     occupy: async ({ publish }) => {

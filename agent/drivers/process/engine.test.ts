@@ -17,7 +17,9 @@ import type { Launch, ProcessSpec, UnitSpec } from '#platform/ports.ts';
 import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { probeTargetOf } from '#plan/node/health/probing.ts';
-import { engineConformance } from '#agent/testing/driver.conformance.ts';
+import { driverConformance } from '#agent/testing/driver.conformance.ts';
+import { driverContextOf } from '#agent/testing/driver-context.ts';
+import { openProcessDriver } from './driver.ts';
 import { isAlive, processesNaming, processesWith } from '#platform/system/procfs.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { createProcessEngine } from './engine.ts';
@@ -86,7 +88,9 @@ starterConformance('on this machine', () => ({
   crash: (_name, pid) => void process.kill(pid, 'SIGKILL'),
 }));
 
-engineConformance('process', 'process', () => ({
+driverConformance('process', () => ({
+  driver: () => openProcessDriver(driverContextOf({ clusterId: 'pt', nodeId: 'node-1', dataDir })),
+  shell: ['/bin/sh'],
   engine,
   spec: appSpec,
   occupy: async ({ publish }) => {

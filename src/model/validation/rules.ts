@@ -1,5 +1,6 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
 import { calledName, isUnspecified } from '#model/address.ts';
+import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
 import { calledProtocolOf, extraPortsOf, healthOf, updateOf } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
@@ -119,37 +120,21 @@ function checkJob(service: Service, refuse: Refuse): void {
   }
 }
 
-/** Fields of `run` that a process cannot have. */
-export const dockerOnly = [
-  'image',
-  'secret_files',
-  'volumes',
-  'sandbox',
-  'working_dir',
-  'files',
-  'tmpfs',
-  'ipv6',
-  'shm_bytes',
-  'ulimits',
-  'sysctls',
-  'init',
-  'extra_hosts',
-  'group_add',
-  'labels',
-  'devices',
-  'gpus',
-] as const;
+function checkDriver(run: Run, refuse: Refuse): void {
+  const driver = driverOfRun(run);
+  const { fields, hasImage } = abilitiesOf(run);
+  if (hasImage && run.image === undefined) refuse('$.run.image', undefined, 'required', `is missing: driver ${driver} needs an image`);
+  if (!hasImage && !run.command?.[0])
+    refuse('$.run.command', run.command, 'required', `must name the program to run: driver ${driver} needs a command`);
+  for (const field of driverFields) {
+    if (run[field] === undefined || fields.includes(field)) continue;
+    const others = driversThat((other) => other.fields.includes(field)).join(' or ');
+    refuse(`$.run.${field}`, run[field], 'docker_only', `is for driver ${others} only; leave it out or use driver ${others}`);
+  }
+}
 
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
-  if (run.driver === 'process') {
-    if (!run.command?.[0]) refuse('$.run.command', run.command, 'required', 'must name the program to run: driver process needs a command');
-    for (const field of dockerOnly) {
-      if (run[field] !== undefined)
-        refuse(`$.run.${field}`, run[field], 'docker_only', 'is for driver docker only; leave it out or use driver docker');
-    }
-  } else if (run.image === undefined) {
-    refuse('$.run.image', undefined, 'required', 'is missing: driver docker needs an image');
-  }
+  checkDriver(run, refuse);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
     if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;
     refuse(
@@ -180,7 +165,7 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
     const path = `$.run.env.${name}`;
     if (name.startsWith('PHOTONCLOUD_')) refuse(path, value, 'reserved', 'is set by the agent; choose another name');
     // A container listens where its image decides. Without a port, the agent sets none.
-    if (run.driver !== 'process' || calledProtocolOf(service) === undefined) continue;
+    if (abilitiesOf(run).hasOwnNetwork || calledProtocolOf(service) === undefined) continue;
     const extra = extraPortsOf(service).find(({ port }) => name === `PORT_${port}`);
     if ((name === 'PORT' || extra) && value !== String((extra ?? run).host_port))
       refuse(path, value, 'reserved', 'is set by the agent to the port that the app listens on; leave it out');
@@ -244,13 +229,13 @@ function checkHealth(service: Service, refuse: Refuse): void {
   if (!health) return;
   const { type, healthy_after } = healthOf({ health, protocol: calledProtocolOf(service) });
   const isInside = type === 'command' || type === 'image';
-  const isProcess = run?.driver === 'process';
+  const { hasImage, schedulesChecks } = abilitiesOf(run ?? {});
   if (isInside && !run) refuse('$.health.type', type, 'run', 'needs an app that the agent starts; use http, tcp or grpc');
-  if (type === 'image' && isProcess) refuse('$.health.type', type, 'docker_only', 'needs an image; use command, http, tcp or grpc');
+  if (type === 'image' && !hasImage) refuse('$.health.type', type, 'docker_only', 'needs an image; use command, http, tcp or grpc');
   if (type === 'command' && !health.command) refuse('$.health.command', undefined, 'required', 'is missing: type command needs a program');
   if (type !== 'command' && health.command)
     refuse('$.health.command', health.command, 'health_type', `is for type command; found type ${type}`);
-  if (isInside && !isProcess && healthy_after > 1)
+  if (isInside && schedulesChecks && healthy_after > 1)
     refuse('$.health.healthy_after', healthy_after, 'health_type', `must be 1 with type ${type}: Docker needs only one pass`);
   if (health.path !== undefined && type === 'http' && !health.path.startsWith('/')) {
     refuse('$.health.path', health.path, 'pattern', `of an http probe must start with a slash; found ${show(health.path)}`);

@@ -1,7 +1,8 @@
 // Finds values that the schema accepts but with which no instance could start. They are refused in new input only:
 // a stored record with such values stays valid, so that its running instances are not affected.
 import { isIp } from '#model/address.ts';
-import { dataVolumes, resolveRun } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import { dataVolumes } from '#model/defaults.ts';
 import type { Run, Service } from '#model/generated.ts';
 import { childPath, largestPart, type Problem, show } from './problem.ts';
 
@@ -32,7 +33,7 @@ export function checkStartable(service: Service): Problem[] {
     refuse('$.health.command[0]', shell, `must be a program, without ${shell}; for a shell write [/bin/sh, -c, SCRIPT]`);
   if (!run) return problems;
   checkTexts(run, health, refuse);
-  if (resolveRun(run).driver === 'docker') checkContainer(service, run, refuse);
+  if (abilitiesOf(run).isContainer) checkContainer(service, run, refuse);
   return problems;
 }
 

@@ -3,6 +3,7 @@
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
 import { hostPortsOf, standardCapabilities } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 
@@ -22,8 +23,8 @@ type Rules = { readonly [R in keyof NodePolicy]-?: Rule<Required<NodePolicy>[R]>
 const lowestOpenPort = 1024;
 
 const rules: Rules = {
-  root_processes: (isAllowed, { driver, user = '' }) =>
-    !isAllowed && driver === 'process' && user.split(':').some(isRoot) ? `user ${user}` : undefined,
+  root_processes: (isAllowed, run) =>
+    !isAllowed && abilitiesOf(run).usesMachineUsers && run.user?.split(':').some(isRoot) ? `user ${run.user}` : undefined,
   mounts: (allowed, run) => pathsOf(run).find((path) => !allowed.some((one) => isWithin(path, plainPath(one)))),
   protected_paths: (closed, run) =>
     pathsOf(run).find((path) => closed.map(plainPath).some((one) => isWithin(path, one) || isWithin(one, path))),
@@ -31,8 +32,8 @@ const rules: Rules = {
   capabilities: (allowed, { sandbox }) => sandbox?.cap_add?.find((name) => !allowed.includes(name.replace(/^CAP_/, ''))),
   devices: (allowed, run) => devicesOf(run).find((path) => !allowed.some((one) => isWithin(path, plainPath(one)))),
   gpus: (isAllowed, { gpus = [] }) => (!isAllowed && gpus.length > 0 ? `GPU ${gpus[0]}` : undefined),
-  registries: (allowed, { image, driver }, { image_digest: digest }) =>
-    driver === 'process' ? undefined : registriesOf(image, digest).find((host) => !allowed.includes(host)),
+  registries: (allowed, run, { image_digest: digest }) =>
+    abilitiesOf(run).hasImage ? registriesOf(run.image, digest).find((host) => !allowed.includes(host)) : undefined,
   // Only the agent can check signatures, once it has the image.
   signed_by: () => undefined,
   // These limit people, not instances.

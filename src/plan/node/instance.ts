@@ -4,8 +4,8 @@
 // instance waits for another one.
 import { areNamesUnproven, isFilterPending, isSidecarPending } from './packet-filter/packet-filter.ts';
 import { containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
-import { type DriverName, driverOf } from '#model/drivers.ts';
-import type { Assignment } from '#model/generated.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { policyRefusal, rootCapabilities } from '#plan/access/node-policy.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
@@ -217,7 +217,7 @@ function isBroken({ snapshot, work }: Position): boolean {
  */
 function startGate(at: Position): Reason | undefined {
   const { driver, snapshot, work } = at;
-  const network = driver === 'docker' ? containerNetworkOf(snapshot, work.assignment) : undefined;
+  const network = abilitiesOf({ driver }).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
@@ -228,22 +228,23 @@ function startGate(at: Position): Reason | undefined {
 }
 
 function stepsTowardsUnit(at: Position): Steps {
-  const { snapshot, work, blocked, driver } = at;
+  const { snapshot, work, blocked } = at;
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
+  const { hasImage, hasOwnNetwork, usesMachineUsers } = abilitiesOf(run);
   const refusal = policyRefusal(snapshot.policy, { ...assignment, run });
   if (refusal) return blocked(reasonOf('policy_refused', refusal));
-  if (driver === 'process' && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
-  const network = driver === 'docker' ? containerNetworkOf(snapshot, assignment) : undefined;
+  if (usesMachineUsers && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
+  const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
   const actions: NodeAction[] = [];
   const image = assignment.image_digest ?? run.image;
-  if (driver === 'docker') {
+  if (hasImage) {
     if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
     if (!snapshot.images.has(image)) actions.push({ ...about(at), kind: 'ensure_image', image, reason: `runs ${image}` });
-    if (!network || areNamesUnproven(snapshot) || isResolvConfPending(snapshot)) {
-      const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
-      return { ...waits, actions };
-    }
+  }
+  if (hasOwnNetwork && (!network || areNamesUnproven(snapshot) || isResolvConfPending(snapshot))) {
+    const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
+    return { ...waits, actions };
   }
   actions.push({ ...about(at), kind: 'create_unit', spec: unitSpecOf(snapshot, work, network), reason: 'assigned to this node' });
   const gate = startGate(at);
@@ -288,20 +289,20 @@ function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
 
 function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<string, string> {
   const { app, extra_ports: extra = [], run } = assignment;
-  const isContainer = driverOf(assignment) === 'docker';
-  const port = isContainer ? app?.container_port : app?.port;
+  const { hasOwnNetwork } = abilitiesOf(run ?? {});
+  const port = hasOwnNetwork ? app?.container_port : app?.port;
   // An image may use PORT for another of its ports.
-  const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
+  const ownPort = hasOwnNetwork ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
-    ...(app && driverOf(assignment) === 'process' && listens(assignment) ? { HOST: app.addr } : {}),
+    ...(app && !hasOwnNetwork && listens(assignment) ? { HOST: app.addr } : {}),
     // Many programs fail without a home directory, and a user that the agent chose has no entry in /etc/passwd.
     ...(run?.user === undefined && /^\d/.test(userOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
     ...run?.env,
     ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
     // A container listens where its image decides.
-    ...Object.fromEntries((isContainer ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
+    ...Object.fromEntries((hasOwnNetwork ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
     ...taskEnvironment(assignment),
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
@@ -314,9 +315,9 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
 function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network: UnitNetwork | undefined): PublishedPort[] {
   const { app, extra_ports: extra = [] } = assignment;
   if (!app) return [];
-  const isProcess = driverOf(assignment) === 'process';
+  const { hasOwnNetwork } = abilitiesOf(assignment.run ?? {});
   return extra
-    .filter(({ host_port: fixed }) => isProcess || isPublished(snapshot, assignment, network, fixed))
+    .filter(({ host_port: fixed }) => !hasOwnNetwork || isPublished(snapshot, assignment, network, fixed))
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
@@ -324,11 +325,12 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
   const run = runHere(snapshot, assignment);
   const { app, resources, service, instance_id } = assignment;
   const image = assignment.image_digest ?? run.image;
-  const check = run.driver === 'docker' ? checkOf(assignment) : undefined;
+  const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
+  const check = schedulesChecks ? checkOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
   return {
     labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
-    ...(image !== undefined && run.driver === 'docker' && { image }),
+    ...(image !== undefined && hasImage && { image }),
     ...(run.command && { command: run.command }),
     args: run.args,
     env: environmentOf(snapshot, assignment),
@@ -338,7 +340,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     volumes: run.volumes.map(({ source, target, read_only }) => ({ source, target, readOnly: read_only })),
     ...(app &&
       listens(assignment) &&
-      (run.driver === 'process' || isPublished(snapshot, assignment, network, run.host_port)) && {
+      (!hasOwnNetwork || isPublished(snapshot, assignment, network, run.host_port)) && {
         publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
       }),
     ...(extra.length > 0 && { publishExtra: extra }),
@@ -353,11 +355,11 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(assignment.job && { once: true }),
     sandbox: {
       capAdd: run.sandbox.cap_add,
-      ...(run.driver === 'docker' && { rootCapabilities: rootCapabilities(snapshot.policy, run) }),
+      ...(isContainer && { rootCapabilities: rootCapabilities(snapshot.policy, run) }),
       noNewPrivileges: run.sandbox.no_new_privileges,
       pidsLimit: run.sandbox.pids_limit,
       readOnlyRoot: run.sandbox.read_only_root,
     },
-    ...(run.driver === 'docker' && { container: containerOptionsOf(run) }),
+    ...(isContainer && { container: containerOptionsOf(run) }),
   };
 }

@@ -1,6 +1,6 @@
 // Lists every instance that is assigned to this node, or has left something here. Pure.
-import type { Assignment } from '#model/generated.ts';
-import { type DriverName, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
+import { driverNames, driverOf } from '#model/drivers.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
@@ -67,7 +67,7 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   };
   for (const assignment of snapshot.assignments) add(assignment, 'assigned');
   for (const assignment of snapshot.leaving) add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');
-  for (const driver of ['docker', 'process'] as const) {
+  for (const driver of driverNames) {
     const engine = snapshot.engines[driver];
     for (const unit of engine?.known ? engine.value : []) {
       const name = `${unit.labels.service}/${unit.labels.instance}`;

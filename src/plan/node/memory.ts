@@ -3,8 +3,8 @@
 // disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
 import { containerAddresses } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
-import type { Assignment, IngressTable } from '#model/generated.ts';
-import { type DriverName, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName, IngressTable } from '#model/generated.ts';
+import { driverOf } from '#model/drivers.ts';
 import { sameJson } from '#model/json.ts';
 import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';

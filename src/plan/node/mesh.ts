@@ -7,7 +7,8 @@ import { appEndpoint, extraEndpoint } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance, type Steps } from './local-instances.ts';
 import { stringify } from 'smol-toml';
 import { calledName, parseCalledName } from '#model/address.ts';
-import { driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
+import { networkDriverOf } from './engines.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { explain, type Reason, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
@@ -82,7 +83,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   const certificate = snapshot.mesh.certificates.get(service);
   if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
   const control = controlAddress(snapshot, service);
-  const network = list.some(({ work }) => driverOf(work.assignment) === 'docker') ? networkOf(snapshot, service) : undefined;
+  const network = list.some(({ work }) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
   const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
   const upstream = upstreamTables(list, address);
   // While the engine does not answer, the container may run: it must not lose its entry.
@@ -148,12 +149,13 @@ export function takenPort(
 /** Plans one bridge for each service with a container here, and another one if its containers need IPv6. */
 export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
   const steps: Steps = { actions: [], blocked: [] };
+  const driver = networkDriverOf(snapshot);
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
-  if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !snapshot.engines.docker?.known) return steps;
-  const docker = work.filter((one) => driverOf(one.assignment) === 'docker');
+  if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known) return steps;
+  const onBridges = work.filter((one) => driverOf(one.assignment) === driver);
   const desired = new Set<string>();
-  for (const one of docker) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
-  const staying = docker.filter((one) => !isLeaving(one)).map((one) => one.assignment);
+  for (const one of onBridges) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
+  const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   for (const service of new Set(staying.map((one) => one.service))) {
     const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;

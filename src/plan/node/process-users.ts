@@ -2,7 +2,7 @@
 // Guarantees: a service keeps its user. No other service of the node gets it, even after the service is deleted: files of its user may
 // still exist.
 import { sha256Hex } from '#model/digest.ts';
-import { driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
@@ -35,11 +35,13 @@ export function uidsAfter(before: ReadonlyMap<string, number>, services: Iterabl
 
 /** Services whose processes need a user: their records name none. */
 export function servicesWithoutUser(assignments: readonly Assignment[]): string[] {
-  const services = assignments.filter((one) => driverOf(one) === 'process' && one.run?.user === undefined).map(({ service }) => service);
+  const services = assignments
+    .filter((one) => appAbilitiesOf(one)?.usesMachineUsers && one.run?.user === undefined)
+    .map(({ service }) => service);
   return [...new Set(services)].sort();
 }
 
 /** User of a new process; undefined: that of the agent, or the assignment is no process. */
 export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
-  return driverOf(assignment) === 'process' ? (assignment.run?.user ?? processUsers?.get(assignment.service)) : undefined;
+  return appAbilitiesOf(assignment)?.usesMachineUsers ? (assignment.run?.user ?? processUsers?.get(assignment.service)) : undefined;
 }

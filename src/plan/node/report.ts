@@ -3,7 +3,8 @@
 // node's is written, for its heartbeat.
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
+import { driverNames, driverOf } from '#model/drivers.ts';
+import { enabledDrivers } from './engines.ts';
 import {
   explainedFields,
   explainReason,
@@ -221,7 +222,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     const condition = { type, ...explainReason(reason) };
     if (!found.some((one) => sameJson(one, condition))) found.push(condition);
   };
-  for (const driver of ['docker', 'process'] as const) {
+  for (const driver of driverNames) {
     const engine = snapshot.engines[driver];
     if (engine && !engine.known)
       add('engine_unreachable', reasonOf('engine_unreachable', { driver, problem: engine.reason, advice: engine.advice }));
@@ -297,7 +298,7 @@ export function nodeReport(
     hostname: facts.hostname,
     capacity: { cpu_millicores: facts.cpuMillicores, memory_bytes: facts.memoryBytes },
     ...(moved && { moved }),
-    drivers: (['docker', 'process'] as const).filter((driver) => snapshot.engines[driver] !== undefined),
+    drivers: enabledDrivers(snapshot),
     policy: snapshot.policy,
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),

@@ -1,6 +1,6 @@
 // Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
 import type { Assignment } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 
@@ -52,9 +52,10 @@ function assignmentsOf(snapshot: NodeSnapshot, service: string): readonly Assign
  */
 export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const assignments = assignmentsOf(snapshot, service);
-  const inDocker = (all: readonly Assignment[]): boolean => all.some((one) => one.service === service && driverOf(one) === 'docker');
-  const gateway = inDocker(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
-  if (gateway !== undefined || inDocker(snapshot.assignments.filter((one) => one.desired === 'running'))) return gateway;
+  const onBridge = (all: readonly Assignment[]): boolean =>
+    all.some((one) => one.service === service && appAbilitiesOf(one)?.hasOwnNetwork);
+  const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
+  if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running'))) return gateway;
   return assignments.find((assignment) => assignment.app)?.app?.addr ?? snapshot.appAddr;
 }
 

@@ -3,9 +3,8 @@
 // took over. If too many nodes are lost at once, none counts as lost, and `massLoss` is set. A node with a broken Node or liveness record
 // is unknown, never lost.
 import { intentOf, nodeStateOf, type Timings } from '#model/defaults.ts';
-import type { DriverName } from '#model/drivers.ts';
 import type { Entry } from '#model/entry.ts';
-import type { Node } from '#model/generated.ts';
+import type { DriverName, Node } from '#model/generated.ts';
 import type { InvalidIndex } from '#plan/cluster/state/invalid-records.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 

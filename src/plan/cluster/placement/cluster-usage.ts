@@ -9,7 +9,17 @@ import { keyOf } from '#model/keys.ts';
 import { machineOf, type NodeView, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { Checkpoint } from './checkpoint.ts';
-import { countAssignment, countIn, type Fleet, hashText, holdShared, localAddressOf, type NodeUse, sharedPorts } from './node-usage.ts';
+import {
+  countAssignment,
+  countIn,
+  type Fleet,
+  hashText,
+  holdShared,
+  bridgeAddressOf,
+  localAddressOf,
+  type NodeUse,
+  sharedPorts,
+} from './node-usage.ts';
 import { MachinePorts, portPairsOf } from './ports.ts';
 
 type LocalPorts = NonNullable<ServiceInstance['local_ports']>;
@@ -128,7 +138,7 @@ export class ClusterUsage {
         if (mesh !== undefined) use.ports.take(record.ip, mesh);
       }
       // Its driver is unknown: the ports count for both addresses.
-      const addresses = [undefined, 'docker' as const].map((driver) => localAddressOf(use, record.service, driver));
+      const addresses = [appAddrOf(use.node), bridgeAddressOf(use, record.service)];
       shareLocal(use, record.service, local, addresses);
       return;
     }

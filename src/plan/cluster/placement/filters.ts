@@ -2,10 +2,9 @@
 // out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/address.ts';
-import type { DriverName } from '#model/drivers.ts';
 import { parseConstraint, satisfies } from '#model/constraints.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
-import type { Node, Service } from '#model/generated.ts';
+import type { DriverName, Node, Service } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';

@@ -1,8 +1,8 @@
 // The usage of one node: its ports, resources and instances, and the ports that the instances of a service share.
 // Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
 import { appAddrOf } from '#model/defaults.ts';
-import type { DriverName } from '#model/drivers.ts';
-import type { Assignment, Node, Resources } from '#model/generated.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Assignment, DriverName, Node, Resources } from '#model/generated.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { MachinePorts, PortRange } from './ports.ts';
@@ -47,7 +47,12 @@ export interface Fleet {
  * apps.
  */
 export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, driver: DriverName | undefined): string {
-  return driver === 'docker' ? `bridge of ${service} on ${node.node_id}` : appAddrOf(node);
+  return driver && abilitiesOf({ driver }).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
+}
+
+/** A placeholder for the address of a service's bridge, which only the node knows. */
+export function bridgeAddressOf({ node }: Pick<NodeUse, 'node'>, service: string): string {
+  return `bridge of ${service} on ${node.node_id}`;
 }
 
 /** Whether a service uses, or may use, a port for its local calls at an address. */

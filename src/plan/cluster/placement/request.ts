@@ -1,7 +1,7 @@
 // What one more instance of a service needs from a node.
 import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
-import type { DriverName } from '#model/drivers.ts';
-import type { ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
 
 export interface PlacementRequest {
   service: string;
@@ -36,7 +36,7 @@ export function requestOf(
   return {
     service: service.name,
     slot,
-    driver: run.driver ?? 'docker',
+    driver: driverOfRun(run),
     run,
     placement: service.placement ?? {},
     resources,

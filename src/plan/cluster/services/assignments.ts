@@ -3,7 +3,7 @@
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar and the recorded image digest may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { calledName } from '#model/address.ts';
-import { type DriverName, driverOf } from '#model/drivers.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import {
   appAddrOf,
   calledProtocolOf,
@@ -15,7 +15,7 @@ import {
   type ResolvedExtraPort,
   resolveRun,
 } from '#model/defaults.ts';
-import type { Assignment, InstancePort, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import type { Assignment, DriverName, InstancePort, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from '#plan/cluster/placement/node-usage.ts';
 
@@ -111,7 +111,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   const { service, spec } = from;
   const run = resolveRun(spec.run);
   const protocol = calledProtocolOf(spec);
-  const containerPort = run.driver === 'process' ? undefined : spec.ports[spec.protocol];
+  const containerPort = abilitiesOf(run).hasOwnNetwork ? spec.ports[spec.protocol] : undefined;
   return {
     instance_id: instance.instance_id,
     service: service.name,

@@ -1,6 +1,7 @@
 // The instances of one service, with the state that follows from their records, their nodes and the clock.
 // Guarantees: an instance with a broken record or assignment is marked, so that no decision depends on the other half alone.
 import { desiredOf } from '#model/defaults.ts';
+import { driverOfRun } from '#model/drivers.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
@@ -119,7 +120,7 @@ const strandedAfterMs = 60_000;
 
 export function isStranded({ nowMs }: { nowMs: number }, node: Node | undefined, assignment: Assignment | undefined): boolean {
   const { drain_deadline: deadline, run } = assignment ?? {};
-  if (deadline === undefined || !run || !node || !lacksEngine(node, run.driver ?? 'docker')) return false;
+  if (deadline === undefined || !run || !node || !lacksEngine(node, driverOfRun(run))) return false;
   return nowMs > (parseTimestamp(deadline) ?? nowMs) + strandedAfterMs;
 }
 

@@ -3,7 +3,8 @@
 // another container there, running or not. If the engine refuses it as in use, another one is chosen.
 import { parse } from 'smol-toml';
 import { addressOfNumber, numberOfAddress } from '#model/address.ts';
-import { driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
+import { knownUnits, networkDriverOf } from '#plan/node/engines.ts';
 import type { Assignment, InstancePort } from '#model/generated.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
@@ -16,11 +17,10 @@ type Seen = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & { mesh: Pick<
 
 /** Addresses of this node's containers, by instance. Instances without a bridge on this machine have none. */
 export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[]): Map<string, string> {
-  const containers = work.filter(({ assignment }) => driverOf(assignment) === 'docker');
+  const containers = work.filter(({ assignment }) => appAbilitiesOf(assignment)?.hasOwnNetwork);
   const found = new Map<string, string>();
   // Also of containers whose assignment is unreadable.
-  const { docker } = snapshot.engines;
-  const taken = new Set(docker?.known ? docker.value.flatMap(({ address }) => address ?? []) : []);
+  const taken = new Set(knownUnits(snapshot, networkDriverOf(snapshot)).flatMap(({ address }) => address ?? []));
   const take = (name: string, address: string | undefined): void => {
     if (address === undefined) return;
     found.set(name, address);
@@ -141,7 +141,7 @@ export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: 
   const { app } = assignment;
   if (!app) return undefined;
   const { addr, port, container_port: inside } = app;
-  if (driverOf(assignment) !== 'docker') return { addr, port };
+  if (!appAbilitiesOf(assignment)?.hasOwnNetwork) return { addr, port };
   const container = unit.known ? unit.value : undefined;
   const address = container ? container.address : memory.address;
   if (address !== undefined) return { addr: address, port: inside, container: 'own' };

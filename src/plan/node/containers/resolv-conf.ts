@@ -2,6 +2,7 @@
 // Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers of an agent mount the
 // same file, so running ones follow a change of `service_range`. If names stop working, the file leads to Docker's server.
 import type { Assignment, Run } from '#model/generated.ts';
+import { knownUnits, networkDriverOf } from '#plan/node/engines.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { mayHaveNames } from '#plan/node/packet-filter/packet-filter.ts';
 import { needsMesh, networkOf } from '#plan/node/service-addresses.ts';
@@ -77,8 +78,8 @@ export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run },
 
 /** Services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
 export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
-  const { assignments, engines, names } = snapshot;
-  const units = engines.docker?.known ? engines.docker.value : [];
+  const { assignments, names } = snapshot;
+  const units = knownUnits(snapshot, networkDriverOf(snapshot));
   if (!names) return [];
   const isNameless = (assignment: Assignment): boolean => {
     const { instance_id: id, run = {}, service } = assignment;

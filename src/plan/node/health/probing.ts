@@ -1,8 +1,8 @@
 // Decides where an app is probed, and explains why its probe failed. Pure.
 // Guarantees: an app is probed where its sidecar reaches it. Messages name only listeners that were found.
 import type { ResolvedHealth } from '#model/defaults.ts';
-import { abilitiesOf, type DriverName, driverOf } from '#model/drivers.ts';
-import type { Assignment } from '#model/generated.ts';
+import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
 import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/node/containers/address.ts';
 import { listens } from '#plan/node/job.ts';
 import { hostPort } from '#plan/node/service-addresses.ts';

@@ -2,7 +2,8 @@
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more.
 import { parseCalledName } from '#model/address.ts';
-import { driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
+import { knownUnits } from '#plan/node/engines.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { dnsAddressOf } from '#model/service-range.ts';
@@ -117,9 +118,7 @@ function stepsOfRemoval(snapshot: NodeSnapshot, { range, view }: PacketFilterSna
 }
 
 function isIdle({ engines }: NodeSnapshot): boolean {
-  return [engines.docker, engines.process].every(
-    (engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')),
-  );
+  return Object.values(engines).every((engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')));
 }
 
 /** Undefined if the bridges are unknown. */
@@ -155,16 +154,16 @@ function withSidecar(snapshot: NodeSnapshot): Assignment[] {
   return [...snapshot.assignments, ...snapshot.leaving].filter((one) => needsMesh(snapshot, one));
 }
 
-/** Processes that the agent runs and that have a sidecar. */
+/** Apps that the agent runs in the machine's network, and that have a sidecar. */
 function processes(snapshot: NodeSnapshot): Assignment[] {
-  return withSidecar(snapshot).filter((one) => driverOf(one) === 'process');
+  return withSidecar(snapshot).filter((one) => appAbilitiesOf(one)?.hasOwnNetwork === false);
 }
 
 /** Uid of an app's process; undefined if this machine does not know its user. A process keeps its user until it is replaced. */
 function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | undefined {
-  const { engines, packetFilter } = snapshot;
+  const { packetFilter } = snapshot;
   const { instance_id: id, run, service } = assignment;
-  const units = run?.user === undefined && engines.process?.known ? engines.process.value : [];
+  const units = run?.user === undefined ? knownUnits(snapshot, driverOf(assignment)) : [];
   const unit = units.find(({ labels, state }) => labels.instance === id && labels.service === service && state !== 'created');
   const user = unit ? undefined : userOf(snapshot.processUsers, assignment);
   return user === undefined ? (unit?.uid ?? packetFilter?.agentUid) : packetFilter?.users.get(user);
@@ -174,7 +173,7 @@ function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | undefin
 function ownUsers(snapshot: NodeSnapshot): Map<number, string> {
   const services = new Map<number, Set<string>>();
   for (const one of [...snapshot.assignments, ...snapshot.leaving]) {
-    const uid = driverOf(one) === 'process' ? uidOf(snapshot, one) : undefined;
+    const uid = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
     if (uid !== undefined) services.set(uid, (services.get(uid) ?? new Set()).add(one.service));
   }
   const { agentUid, sidecarUid } = snapshot.packetFilter ?? {};

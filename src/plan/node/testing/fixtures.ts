@@ -1,7 +1,8 @@
 // For tests: short ways to create a node's snapshot, and to apply a plan to it.
 import { localInstancesOf } from '#plan/node/local-instances.ts';
 import { sha256Hex } from '#model/digest.ts';
-import type { Assignment } from '#model/generated.ts';
+import { knownUnits } from '#plan/node/engines.ts';
+import type { Assignment, DriverName } from '#model/generated.ts';
 import {
   type InstanceMemory,
   instanceName,
@@ -107,14 +108,8 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
   };
 }
 
-/** A driver's units in the snapshot; empty if they are unknown. */
-function unitsOf(snapshot: NodeSnapshot, driver: 'docker' | 'process'): readonly Unit[] {
-  const engine = snapshot.engines[driver];
-  return engine?.known ? engine.value : [];
-}
-
-function withUnits(snapshot: NodeSnapshot, driver: 'docker' | 'process', change: (units: Unit[]) => Unit[]): NodeSnapshot {
-  return { ...snapshot, engines: { ...snapshot.engines, [driver]: { known: true, value: change([...unitsOf(snapshot, driver)]) } } };
+function withUnits(snapshot: NodeSnapshot, driver: DriverName, change: (units: Unit[]) => Unit[]): NodeSnapshot {
+  return { ...snapshot, engines: { ...snapshot.engines, [driver]: { known: true, value: change([...knownUnits(snapshot, driver)]) } } };
 }
 
 function withMesh(snapshot: NodeSnapshot, change: Partial<NodeSnapshot['mesh']>): NodeSnapshot {

@@ -1,8 +1,8 @@
 // Step 1 for a managed service: gives each of its instances a state, with the reason.
 // Guarantees: pure; an instance in doubt counts as current, so that it is left alone.
 import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
-import type { DriverName } from '#model/drivers.ts';
-import type { Assignment, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
@@ -98,7 +98,7 @@ function specFor({ context, decision, service }: ManagedService, revision: strin
 function classifyPlace(managed: ManagedService, view: InstanceView, node: Node): Classified {
   const { id } = view.node;
   if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
-  const driver = driverOf(view);
+  const driver = assignedDriver(view);
   if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
   const refusal = refusedRun(view, node);
@@ -126,8 +126,8 @@ function volumeOf({ context }: ManagedService, { assignment }: InstanceView): st
   return tiesOf(context, assignment?.record)[0] ?? '';
 }
 
-function driverOf({ assignment }: InstanceView): DriverName {
-  return assignment?.record.run?.driver ?? 'docker';
+function assignedDriver({ assignment }: InstanceView): DriverName {
+  return driverOfRun(assignment?.record.run ?? {});
 }
 
 /** Whether another process uses a port that was allocated for the instance: its successor gets another one. A fixed port can't change. */

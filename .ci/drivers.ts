@@ -1,0 +1,47 @@
+// Finds code that depends on a driver's name, or on its folder, instead of its row in the table of drivers (ADR 11).
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { driverNames } from '#model/drivers.ts';
+
+const table = 'src/model/drivers.ts';
+const list = 'agent/drivers/index.ts';
+const name = `(?:${driverNames.join('|')})`;
+
+const rules = [
+  // `driver: 'docker'` writes a record, and decides nothing.
+  { pattern: new RegExp(`(?<!\\bdriver: )(['"\`])${name}\\1`), advice: `ask ${table} what the driver can do` },
+  {
+    pattern: new RegExp(`\\bengines\\??\\.${name}\\b|\\{[^{}]*\\b${name}\\b[^{}]*\\} = [\\w.#]*\\bengines\\b`),
+    advice: "use the engine of the app's driver, or all engines",
+  },
+  { pattern: new RegExp(`from '[^']*(?:drivers|\\.)/${name}/`), advice: `only ${list} imports from the folder of a driver` },
+];
+
+/** Texts in which the word is not the name of a driver. */
+const otherMeanings = [
+  "killMode !== 'process'",
+  "contain('process'",
+  "{ host: 'docker' }",
+  // Sections of the agent's configuration.
+  "section('docker'",
+  "(agentConfig))['docker']",
+  "AgentConfig, 'node' | 'process'",
+];
+
+/** Tests, and the simulated machines, may name the driver that they test. */
+const mayName = new RegExp(`\\.test\\.ts$|/testing/|^agent/drivers/${name}/|^(?:${table}|${list}|src/model/generated.ts)$`);
+
+const folders = ['src', 'agent', 'controller', 'mesh-agent'];
+const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split('\n');
+for (const file of files.filter((one) => one.endsWith('.ts') && !mayName.test(one) && existsSync(one))) {
+  for (const [at, line] of readFileSync(file, 'utf8').split('\n').entries()) {
+    if (/^\s*(\/\/|\/?\*)/.test(line)) continue;
+    const code = otherMeanings.reduce((rest, text) => rest.replace(text, ''), line);
+    for (const { advice, pattern } of rules) {
+      const [found] = pattern.exec(code) ?? [];
+      if (found === undefined) continue;
+      process.stdout.write(`${file}:${at + 1}: ${found}: ${advice}\n`);
+      process.exitCode = 1;
+    }
+  }
+}

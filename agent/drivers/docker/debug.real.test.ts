@@ -174,7 +174,7 @@ test('a container is removed when its client is killed, and by the next agent', 
     channel.send(JSON.stringify({ command: ['/busybox', 'sleep', '1000'] }));`;
   const { certPem, keyPem } = anna;
   const env = { ...process.env, REQUEST: JSON.stringify({ server, own: { certPem, keyPem }, path }) };
-  const root = join(import.meta.dirname, '../..');
+  const root = join(import.meta.dirname, '../../..');
   const client = spawn(process.execPath, ['--input-type=module', '-e', script], { cwd: root, env, stdio: 'inherit' });
   await waitFor('its container', async () => (await left()) === 1);
   client.kill('SIGKILL');

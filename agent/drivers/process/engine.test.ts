@@ -147,11 +147,9 @@ describe('processes', () => {
     // Ignore descriptors that the test runner inherited and passes on to all its children.
     const inherited = readdirSync('/proc/self/fd').filter((fd) => Number(fd) > 2 && inheritable(fd));
     const script = join(dataDir, 'agent.ts');
-    const [module, kept, disk] = [
-      '#agent/drivers/process/supervisor.ts',
-      '#platform/system/state-files.ts',
-      '#platform/system/files.ts',
-    ].map((file) => fileURLToPath(import.meta.resolve(file)));
+    const [module, kept, disk] = ['#agent/processes/supervisor.ts', '#platform/system/state-files.ts', '#platform/system/files.ts'].map(
+      (file) => fileURLToPath(import.meta.resolve(file)),
+    );
     // The "agent" has a listening socket and an open file while it starts the process, and is then killed.
     writeFileSync(
       script,

@@ -34,7 +34,7 @@ async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise
       fingerprint_sha256: print(`${service}@${node}`),
       ...(previous.length > 0 && { previous }),
     });
-  const previous = { fingerprint_sha256: print('previous'), expires_at: day(25) };
+  const previous = { fingerprint_sha256: print('previous'), expires_at: day(25), ca_id: 'issuing' };
   await issue('web', 'n1', -1, 89);
   await issue('web', 'n2', -5, 85, [previous]);
   await issue('old', 'n1', -70, 20);

@@ -171,7 +171,7 @@ async function hold(context: TestContext, node: string, services: string[]): Pro
   const subject = (kind: string, name: string) => `spiffe://photoncloud/demo/${kind}/${name}`;
   const common = { ca_id: 'issuing', expires_at: expires };
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.1', state: 'active' });
-  const previous = [{ fingerprint_sha256: print(8), expires_at: expires }];
+  const previous = [{ fingerprint_sha256: print(8), expires_at: expires, ca_id: 'issuing' }];
   const binding = { subject: subject('node', node), last_rotated_at: since, fingerprint_sha256: print(9), previous, ...common };
   await putAs(context, keyOf('demo', 'node-certificate', node), binding);
   for (const [at, service] of services.entries()) {

@@ -268,6 +268,28 @@ test('a service with an invalid record keeps its instances, also after a restart
   await bed.close();
 });
 
+test('with a newer format, a controller gives up the lead and writes nothing until the format returns', async () => {
+  for (const more of [{}, { environment: 'invented later' }]) {
+    const bed = new Bed();
+    await bed.meta({ uid: 'aaaaaaaa' });
+    await bed.nodes('a');
+    const { controller } = await bed.start('one');
+    await bed.service('web', { replicas: 1 });
+    await bed.count('web', 1);
+    await bed.meta({ uid: 'aaaaaaaa', format: 99, ...more });
+    await bed.clock.until(async () => !(await bed.operator.get(leaderKey(clusterId))).kv, 10_000, 'the lead to be free');
+    assert.match(controller.unready() ?? '', /the cluster has format 99, but this program supports only format 1.*Upgrade this program/);
+    await bed.service('web', { replicas: 2 });
+    const { revision } = bed.server;
+    await bed.clock.advance(600_000);
+    assert.equal(bed.server.revision, revision);
+    await bed.meta({ uid: 'aaaaaaaa' });
+    await bed.count('web', 2);
+    assert.equal(controller.unready(), undefined);
+    await bed.close();
+  }
+});
+
 test('an emptied, restored or foreign store is not trusted until its epoch is raised', async () => {
   const bed = new Bed();
   await bed.meta({ uid: 'aaaaaaaa' });

@@ -116,7 +116,8 @@ class ClusterController implements Controller {
   readonly #applier: Applier;
   readonly #copying: CopyPorts;
   readonly #runner: Runner;
-  readonly #election: Election;
+  /** Undefined while the cluster has a newer format: a frozen leader would keep upgraded controllers from leading. */
+  #election: Election | undefined;
   readonly #compaction: { stop(): void };
   readonly #events: EventRecorder;
   readonly #eventBound: EventBound;
@@ -142,7 +143,7 @@ class ClusterController implements Controller {
       audit: ports.audit,
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),
     });
-    const fence = () => (this.#refusal === undefined ? this.#election.leadership()?.fence : undefined);
+    const fence = () => (this.#refusal === undefined ? this.#election?.leadership()?.fence : undefined);
     this.#events = createEventRecorder({
       ...ports,
       clusterId: config.clusterId,
@@ -173,10 +174,16 @@ class ClusterController implements Controller {
     };
     this.#mirror.onChange((changes) => retryOnce('record', () => take(changes)));
     this.ready = this.#mirror.ready;
-    this.#election = campaign(store, {
-      key: leaderKey(config.clusterId),
-      value: config.name,
-      ttlS: config.leaseS ?? 15,
+    this.#election = this.#campaign();
+    this.#compaction = startCompaction({ store, clock, random, log, revision: () => this.#mirror.revision, leads: () => this.leads() });
+  }
+
+  #campaign(): Election {
+    const { clock, log, random, store } = this.#ports;
+    return campaign(store, {
+      key: leaderKey(this.#config.clusterId),
+      value: this.#config.name,
+      ttlS: this.#config.leaseS ?? 15,
       clock,
       random,
       log,
@@ -191,15 +198,14 @@ class ClusterController implements Controller {
         this.#events.forget();
       },
     });
-    this.#compaction = startCompaction({ store, clock, random, log, revision: () => this.#mirror.revision, leads: () => this.leads() });
   }
 
   leads(): boolean {
-    return this.#election.leadership() !== undefined;
+    return this.#election?.leadership() !== undefined;
   }
 
   leader(): string | undefined {
-    return this.#election.leader();
+    return this.#election?.leader();
   }
 
   get revision(): number {
@@ -241,7 +247,7 @@ class ClusterController implements Controller {
     await this.#runner.stop();
     this.#eventBound.stop();
     await this.#events.close();
-    await this.#election.close();
+    await this.#election?.close();
     this.#mirror.close();
     await this.#keepIdentity();
   }
@@ -257,9 +263,10 @@ class ClusterController implements Controller {
 
   async #pass({ full }: Pass): Promise<{ againInMs?: number } | undefined> {
     if (full) this.#planCache.forget();
-    const leadership = this.#election.leadership();
+    const leadership = this.#election?.leadership();
     if (this.#mirror.state() !== 'live') return undefined;
     const isTrusted = this.#trustsStore();
+    await this.#followFormat();
     await this.#keepIdentity(saveEveryRevisions);
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
@@ -267,6 +274,14 @@ class ClusterController implements Controller {
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
     return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
+  }
+
+  /** Leaves the election while the cluster has a newer format, and takes part again afterwards. */
+  async #followFormat(): Promise<void> {
+    const election = this.#election;
+    const isNewer = this.#refusal?.code === 'newer_format';
+    this.#election = isNewer ? undefined : (election ?? this.#campaign());
+    if (isNewer) await election?.close();
   }
 
   /** Whether this controller trusts the store. Reports each change. */

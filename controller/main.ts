@@ -117,7 +117,7 @@ async function startApi(
   onOutcome: (outcome: ApiOutcome) => void,
 ): Promise<Api | undefined> {
   if (!api) return undefined;
-  // `store_endpoints` may still say http after the store has switched to TLS.
+  // Never sends agents to http if the store has TLS, whatever `store_endpoints` says.
   const reached = (): readonly string[] => {
     const isSecure = endpoints().every((endpoint) => endpoint.startsWith('https:'));
     return api.store_endpoints?.map((endpoint) => (isSecure ? endpoint.replace(/^http:/, 'https:') : endpoint)) ?? endpoints();

@@ -171,7 +171,8 @@ export class DesiredStateReader {
       if (trusted) this.#meta = parsed.entry.record;
       return parsed.entry.record;
     }
-    if (parsed && !parsed.ok && kv.modRevision !== this.#brokenMeta) {
+    // A record of a newer format is not damaged: the refusal of the store reports it.
+    if (parsed && !parsed.ok && parsed.invalid.newerFormat === undefined && kv.modRevision !== this.#brokenMeta) {
       this.#brokenMeta = kv.modRevision;
       const [problem] = parsed.invalid.problems;
       this.#options.log.error(

@@ -3,6 +3,7 @@
 // Guarantees: a caller without a valid node certificate or token gets 401, whatever else is wrong; each refusal is logged with its reason
 // and request id, and counted in the audit, never with a secret; sizes, times, connections and open work are limited; no input ends the
 // program. join.ts and sign.ts decide what a caller gets.
+import { hostname } from 'node:os';
 import { X509Certificate } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -18,7 +19,7 @@ import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } f
 import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
-import { explainReason } from '#model/reasons.ts';
+import { explainReason, withDetails } from '#model/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import { AuthorityWatch } from './watch-authorities.ts';
@@ -138,7 +139,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     address: listener.address,
     noteTrust: (refusal) => {
-      distrust = refusal && explainReason(refusal);
+      const named = refusal?.code === 'newer_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal;
+      distrust = named && explainReason(named);
       presence.tell();
     },
     close: async () => {

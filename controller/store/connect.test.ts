@@ -3,6 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { startChainfire } from '#chainfire/testing/subjects.ts';
+import { keyOf, leaderKey } from '#model/keys.ts';
+import { openEtcd } from '#store/etcd/client.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { openOwnStore } from './connect.ts';
@@ -23,4 +26,20 @@ test('a controller configured with http uses TLS, and names https endpoints to a
   } finally {
     await rm(directory, { recursive: true });
   }
+});
+
+test('with a newer format, the store of a controller accepts only the record of that controller', async (t) => {
+  const server = await startChainfire();
+  const cluster = { cluster_id: 'demo', endpoints: [server.url] };
+  const { store, users } = openOwnStore(cluster, { authorities: undefined, directory: undefined, log: new TestLog() });
+  const operator = openEtcd(cluster);
+  t.after(async () => {
+    await Promise.all([users.close(), store.close(), operator.close()]);
+    await server.stop();
+  });
+  const put = (key: string) => store.transact([], [{ type: 'put', key, value: '{}' }]);
+  await put(keyOf('demo', 'node', 'a'));
+  await operator.transact([], [{ type: 'put', key: keyOf('demo', 'cluster'), value: '{"format":99}' }]);
+  for (const key of [keyOf('demo', 'node', 'b'), leaderKey('demo')]) await assert.rejects(put(key), { code: 'store_too_new' });
+  assert.ok((await put(keyOf('demo', 'controller', 'c-1'))).succeeded);
 });

@@ -6,6 +6,8 @@ import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';
+import { withFormatGuard } from '#store/format-guard.ts';
+import { prefixOf } from '#model/keys.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { storeIdentity } from './client-certificate.ts';
 import { EtcdUserSync } from './sync-etcd-users.ts';
@@ -33,7 +35,8 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
   const endpoints = (): readonly string[] => tls.secured(cluster.endpoints);
   const options = { ...storeOptions(endpoints(), cluster, tls), ...(identity && { identity }) };
   return {
-    store: openEtcd({ ...options, ...logContact(log, endpoints) }),
+    // The controller's own record tells the operator that it is frozen.
+    store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, prefixOf(clusterId, 'controller')),
     endpoints,
     users: new EtcdUserSync({ access: openStoreAccess(clusterId, options), clock: systemClock, log }),
   };

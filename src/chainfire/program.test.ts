@@ -132,7 +132,7 @@ test('a damaged file, or one of a newer format, is refused and not changed', asy
     await root.openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' }).put(Buffer.from('format'), Buffer.from([9]));
     await root.close();
   };
-  assert.match(await spoil('newer', newer), /the file has format 9; expected format 2/);
+  assert.match(await spoil('newer', newer), /the file has format 9, but this program supports only format 1.*Upgrade this program/);
   program = startChainfireProgram(scratch, url);
   (await answering(url)).close();
 });

@@ -10,6 +10,7 @@ import { systemRandom } from '#platform/random.ts';
 import { version } from '#platform/version.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
+import { withFormatGuard } from '#store/format-guard.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
@@ -111,7 +112,8 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
   const over = (options: StoreOptions): Context => {
-    const opened = open(options);
+    const unguarded = open(options);
+    const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId) };
     const chain = { store: opened.store, clusterId, clock: systemClock, name: `ctl ${operator}` };
     const user = storeUserOf(settings) ?? operator;
     return {

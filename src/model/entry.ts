@@ -1,5 +1,6 @@
 // Reads records from the store: the value with its key and revisions, or what is wrong with it.
 // Guarantees: parseEntry never throws for any value; the ids in an entry's record agree with its key.
+import { newerFormatIn } from './format.ts';
 import { idFields, parseKey } from './keys.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from './kinds.ts';
 import { childPath, type Problem, show, type UnknownField } from './validation/problem.ts';
@@ -40,6 +41,8 @@ export interface InvalidRecord {
   problems: Problem[];
   /** The stored text, truncated. */
   text?: string;
+  /** Of a meta record: the format that it names, if that is newer than this version's. */
+  newerFormat?: number;
 }
 
 type EntryOf<K extends Kind> = K extends Kind ? { ok: true; kind: K; ids: Record<string, string>; entry: Entry<RecordByKind[K]> } : never;
@@ -55,7 +58,8 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
   const problems = result.ok ? [...idProblems(clusterId, kind, ids, result.record), ...leaseProblems(kind, lease)] : result.problems;
   if (!result.ok || problems.length > 0) {
     const text = kv.value.length > 200 ? `${kv.value.slice(0, 199)}…` : kv.value;
-    return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems, text } };
+    const newerFormat = kind === 'cluster' ? newerFormatIn(kv.value) : undefined;
+    return { ok: false, invalid: { key, kind, ids, modRevision, createRevision, problems, text, ...(newerFormat && { newerFormat }) } };
   }
   const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
   return { ok: true, kind, ids, entry } as ParsedEntry;

@@ -851,6 +851,10 @@ export interface ClusterMeta {
    */
   epoch?: number;
   /**
+   * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it; `apply` and `edit` do not change it.
+   */
+  format?: number;
+  /**
    * IPv4 network of the services' virtual addresses, with a prefix of 8 to 28 bits. No machine or network that the cluster reaches may use it. The first address is the DNS server's. After a change, services get new addresses.
    */
   service_range?: string;

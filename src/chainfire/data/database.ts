@@ -8,14 +8,12 @@ import { open, type RootDatabase } from 'lmdb';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
+import { formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
 import type { Tree, Trees } from './history.ts';
 import type { LeaseTrees } from './leases.ts';
 
-const format = 2;
-/** Files of this format are used as they are and get the new format number. */
-const previousFormat = 1;
 export const fileName = 'chainfire.lmdb';
 const encodings = { keyEncoding: 'binary', encoding: 'binary' } as const;
 
@@ -139,13 +137,7 @@ const directoryInUse = (dir: string): PhotonError =>
 /** Call it within a write transaction. */
 function checkFormat(meta: Tree, file: string): void {
   const key = Buffer.from('format');
-  const found = meta.get(key);
-  if (!found || found[0] === previousFormat) void meta.put(key, Buffer.from([format]));
-  else if (found[0] !== format) {
-    throw new PhotonError('invalid_config', `the file has format ${found[0]}`, {
-      where: file,
-      expected: `format ${format}`,
-      next: 'Nothing was changed. Another version of photoncloud-chainfire wrote the file: use that version, or export with it and import here',
-    });
-  }
+  const format = meta.get(key)?.[0];
+  if (format === undefined) void meta.put(key, Buffer.from([formatVersion]));
+  else if (isNewerFormat(format)) throw newerFormatError('invalid_config', 'the file', format, file);
 }

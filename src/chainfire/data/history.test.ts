@@ -50,18 +50,7 @@ function read(history: History, revision: number, limit: number): Record<string,
   return found;
 }
 
-/** Rewrites the records as an older release without depths and jumps wrote them. */
-function age(): void {
-  for (const [tree, length] of [
-    [data.live, 30],
-    [data.gone, 10],
-  ] as const) {
-    const all = [...tree.getRange({})];
-    for (const { key, value } of all) void tree.put(key, value.subarray(0, length));
-  }
-}
-
-test('reads at a revision return the same with any page size, after compaction and in files of older releases', async () => {
+test('reads at a revision return the same with any page size, also after compaction', async () => {
   const changes = fc.array(
     fc.record({ key: fc.constantFrom('a', 'b', 'c', 'd', 'e'), isPut: fc.integer({ min: 0, max: 4 }).map((one) => one > 0) }),
     {
@@ -69,12 +58,11 @@ test('reads at a revision return the same with any page size, after compaction a
       maxLength: 120,
     },
   );
-  const property = fc.asyncProperty(changes, fc.nat(120), fc.nat(120), fc.integer({ min: 1, max: 6 }), async (all, agedAt, back, limit) => {
+  const property = fc.asyncProperty(changes, fc.nat(120), fc.integer({ min: 1, max: 6 }), async (all, back, limit) => {
     const history = await empty();
     const states: Record<string, string>[] = [{}, {}];
     data.root.transactionSync(() => {
-      for (const [at, { key, isPut }] of all.entries()) {
-        if (at === agedAt) age();
+      for (const { key, isPut } of all) {
         change(history, key, isPut);
         const { [key]: _, ...others } = states.at(-1) ?? {};
         states.push(isPut ? { ...others, [key]: String(history.revision) } : others);

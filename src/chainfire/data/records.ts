@@ -13,7 +13,7 @@ export function isBefore(place: Place, end: Place): boolean {
   return place.revision < end.revision || (place.revision === end.revision && place.sub < end.sub);
 }
 
-/** The newest entry of a key. `depth` counts the entries of the key up to this one; entries that older releases wrote do not count. */
+/** The newest entry of a key. `depth` counts the entries of the key up to this one. */
 export interface Newest extends Place {
   depth: number;
 }
@@ -43,7 +43,6 @@ export interface Entry extends Links {
 /** The database's own limit is 1978 bytes, which must also hold the lease's id before the key. */
 export const maxKeyBytes = 1970;
 export const placeLength = 10;
-/** With the depth, which older releases did not write. */
 const lengths = { deletion: placeLength + 6, head: placeLength + 26 } as const;
 const flags = { isDelete: 1, hasJump: 2 } as const;
 
@@ -93,8 +92,7 @@ export const isHead = (bytes: Buffer): boolean => bytes.length > lengths.deletio
 
 /** Reads a head or a deletion. */
 export function readNewest(bytes: Buffer): Newest {
-  const hasDepth = bytes.length === lengths.head || bytes.length === lengths.deletion;
-  return { ...readPlace(bytes), depth: hasDepth ? bytes.readUIntBE(bytes.length - 6, 6) : 0 };
+  return { ...readPlace(bytes), depth: bytes.readUIntBE(bytes.length - 6, 6) };
 }
 
 export function readHead(bytes: Buffer): Head {

@@ -10,6 +10,7 @@ import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { ClusterMeta } from '#model/generated.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
+import { formatVersion } from '#model/format.ts';
 import { keyOf } from '#model/keys.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { timestamp } from '#model/time.ts';
@@ -97,6 +98,7 @@ function newCluster({ clusterId, clock, endpoints }: Context, { environment, ser
     created_at: timestamp(clock.now()),
     uid: randomUUID(),
     epoch: 0,
+    format: formatVersion,
     // Without TLS, anyone can change this record and all policies.
     ...(isSecure(endpoints) && { mesh_access: 'deny' }),
     ...(serviceRange !== undefined && { service_range: serviceRange }),

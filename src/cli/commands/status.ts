@@ -39,9 +39,12 @@ async function printStatus(context: Context, { meta, environment, leader, revisi
       return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide)}`;
     }),
   );
-  const trouble =
-    meta === 'invalid' ? ` has an invalid meta record: ${adviceOn('invalid_meta')}` : ` has no meta record: ${adviceOn('no_meta')}`;
-  out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(trouble, 'bad', colour)}\n`);
+  const troubles = {
+    invalid: ` has an invalid meta record: ${adviceOn('invalid_meta')}`,
+    missing: ` has no meta record: ${adviceOn('no_meta')}`,
+    newer: ' has a newer format: this overview may be wrong',
+  };
+  out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);
   out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);
   out(`nodes      ${counts.nodes_active} active of ${counts.nodes}, ${count(counts.agents_alive, 'agent')} alive\n`);
   out(`instances  ${counts.instances_ready} ready of ${counts.instances}, ${count(counts.services, 'service')}\n`);

@@ -66,6 +66,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   uid_lost: (_, { epoch }) => `put the uid back: ${editMeta}; or, to continue without it, ${raise(epoch)}`,
   foreign_store: (_, { epoch }) => `check the endpoints; or, to continue with this store, ${raise(epoch)}`,
   older_state: (_, { epoch }) => `to continue with the restored state, ${raise(epoch)}`,
+  newer_format: (_, { program = 'this program' }) => `upgrade ${program}: until then it changes nothing`,
   no_node_record: 'check node_id; if the record was deleted by mistake, apply it again: photoncloud-ctl apply -f FILE',
   invalid_node_record: ({ node }) => `correct the record: photoncloud-ctl edit node ${node}`,
   no_leader: 'start photoncloud-controller; if one runs, its log and /readyz show why it does not lead',

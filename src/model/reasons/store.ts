@@ -11,6 +11,12 @@ export const storeReasons = {
     ({ uid, known }) => `it is another store: its uid is ${uid}, not ${known}`,
   ),
   older_state: row({ epoch: 'number' }, () => 'the store was restored from an older state: changes that were seen before are missing'),
+  /** `program`: set if another program shows the reason. */
+  newer_format: row(
+    { format: 'number', supported: 'number', program: 'text?' },
+    ({ format, supported, program = 'this program' }) =>
+      `the cluster has format ${format}, but ${program} supports only format ${supported}`,
+  ),
   no_node_record: row({}, () => 'the store has no Node record of this node'),
   invalid_node_record: row({}, () => "this node's Node record is invalid"),
 } as const;

@@ -7,9 +7,9 @@ import { sameJson } from '#model/json.ts';
 
 /**
  * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but
- * a document may restore it if it is missing. `controller`, `agent`: a document can't change it.
+ * a document may restore it if it is missing. `controller`, `agent`: a document can't change it. `upgrade`: the same.
  */
-type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent';
+type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade';
 
 /** The owner of each field; a missing field does not compile. In all other kinds, every field is the operator's. */
 const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Record<keyof RecordByKind[K], Owner>> } = {
@@ -19,6 +19,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     created_at: 'kept',
     uid: 'first',
     epoch: 'kept',
+    format: 'upgrade',
     service_range: 'kept',
     mesh_access: 'kept',
     timings: 'kept',
@@ -117,13 +118,17 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
       if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(desired, name))) continue;
       if (owner === 'first' && !Object.hasOwn(existing, name)) continue;
       if (Object.hasOwn(desired, name) && !sameJson(desired[name], existing[name]))
-        notes.push(`$.${name} is ignored: it belongs to the ${owner === 'first' ? 'controller' : owner}`);
+        notes.push(`$.${name} is ignored: ${whyIgnored(owner)}`);
       if (Object.hasOwn(existing, name)) desired[name] = existing[name];
       else delete desired[name];
     }
   }
   if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
   return { record: completed(kind, desired, facts.nowMs) as unknown as AnyRecord, notes };
+}
+
+function whyIgnored(owner: ReturnType<typeof ownerOf>): string {
+  return owner === 'upgrade' ? 'only an upgrade changes it' : `it belongs to the ${owner === 'first' ? 'controller' : owner}`;
 }
 
 /** Defaults for required fields that a document may omit. */

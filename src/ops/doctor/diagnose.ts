@@ -7,6 +7,7 @@ import { editCommand } from '#model/reasons/commands.ts';
 import { diagnose, type Topic, topics } from '#plan/doctor/doctor.ts';
 import type { DoctorFacts, StoreFacts } from '#plan/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/doctor/finding.ts';
+import { formatOf } from '#plan/store/store-trust.ts';
 import type { OpContext } from '#ops/context.ts';
 import { idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { inspectStore } from './inspect.ts';
@@ -43,8 +44,9 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const people = inspectStore(context, (store) => store.people(context.operator));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(() => recordsOf(context, kind, ids, broken));
-  const [meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
+  const [meta, format, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
     known(() => recordOf(context, 'cluster')),
+    known(async () => formatOf(await readOne(context, 'cluster', []))),
     known(() => recordOf(context, 'ca')),
     all('revoked-certificate'),
     all('node'),
@@ -60,7 +62,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     ? { value: new Set(assignments.value.map(({ node_id: node, service }) => `${node}/${service}`)) }
     : assignments;
   const records = { meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
-  return { ...records, access: await access, people: await people };
+  return { ...records, format: isKnown(format) ? format.value : undefined, access: await access, people: await people };
 }
 
 async function recordsOf<K extends Kind>(

@@ -75,6 +75,8 @@ export interface DirectoryFacts {
 /** Each fact is unknown if this user may not read it. */
 export interface StoreFacts {
   meta: Known<ClusterMeta | undefined>;
+  /** The format that the meta record names, also if this version can't read the rest of it. */
+  format?: number | undefined;
   authorities: Known<CertificateAuthorities | undefined>;
   revoked: Known<readonly RevokedCertificate[]>;
   nodes: Known<readonly Node[]>;

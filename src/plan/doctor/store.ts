@@ -2,6 +2,7 @@
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
+import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 
@@ -9,7 +10,9 @@ export function checkStore(store: StoreFacts): Finding[] {
   return [...checkTrust(store), ...checkUse(store)];
 }
 
-function checkTrust({ controllers }: StoreFacts): Finding[] {
+function checkTrust({ controllers, format }: StoreFacts): Finding[] {
+  const newer = formatRefusal(format);
+  if (newer) return checkFindings('store_trust', [fail(newer)], 1, '');
   const troubles = troublesOf(controllers, (all) =>
     all.map(
       ({ distrust: refusal }) =>

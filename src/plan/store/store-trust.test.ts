@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { StoreHistory } from '#model/generated.ts';
+import { formatVersion } from '#model/format.ts';
 import { withNewMark } from './store-history.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { parseStoreMemory, type StoreMemory, type StoreView, trustStore } from './store-trust.ts';
@@ -15,6 +16,9 @@ const same = historyOf('a', 'b', 'b');
 const seen = (change: Partial<StoreView> = {}): StoreView => ({ revision: 101, meta: { uid: 'one', epoch: 1 }, history: same, ...change });
 const raised = { uid: 'one', epoch: 2 };
 const { mark: _mark, ...unmarked } = before;
+const newer = formatVersion + 1;
+/** As a program reads it from its file. */
+const afterNewer = parseStoreMemory(trustStore(before, seen({ meta: { format: newer } })).memory);
 const many = Array.from({ length: 70 }, (_, at) => `controller-${at}`);
 
 const table: [string, StoreMemory | undefined, StoreView, string][] = [
@@ -28,6 +32,13 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['a broken meta record', before, seen({ meta: 'invalid' }), 'trusted'],
   ['a broken meta record, seen for the first time', undefined, seen({ meta: 'invalid' }), 'trusted'],
   ['a broken meta record in an older state', before, seen({ meta: 'invalid', history: historyOf('a') }), 'older_state'],
+
+  ['the format of this version', before, seen({ meta: { uid: 'one', epoch: 1, format: formatVersion } }), 'trusted'],
+  ['a newer format', before, seen({ meta: { uid: 'one', epoch: 1, format: newer } }), 'newer_format'],
+  ['a newer format, seen for the first time', undefined, seen({ meta: { format: newer } }), 'newer_format'],
+  ['a newer format and a raised epoch', before, seen({ meta: { ...raised, format: newer } }), 'newer_format'],
+  ['a broken meta record after a newer format', afterNewer, seen({ meta: 'invalid' }), 'newer_format'],
+  ['a format that has returned', afterNewer, seen(), 'trusted'],
 
   ['another uid', before, seen({ meta: { uid: 'two', epoch: 1 } }), 'foreign_store'],
   ['another uid and a raised epoch', before, seen({ meta: { uid: 'two', epoch: 2 } }), 'trusted'],

@@ -1,8 +1,10 @@
 // Decides whether a store is the one that this cluster's programs know. Agents, sidecars and controllers use the same rule. Pure.
 // Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its epoch is raised
-// above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid.
+// above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of a newer format is
+// not trusted, whatever its epoch.
 import type { ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, StoreHistory } from '#model/generated.ts';
+import { formatVersion, isNewerFormat } from '#model/format.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { nextStep } from '#model/reasons/advice.ts';
@@ -19,12 +21,14 @@ export interface StoreMemory {
   mark?: HistoryMark;
   /** The store was seen at a lower revision since. Its revision may grow again, but the lost data stays lost. */
   set_back?: true;
+  /** The cluster was seen with this newer format since. */
+  format?: number;
 }
 
 /** The current state of a store. */
 export interface StoreView {
   revision: number;
-  meta: Pick<ClusterMeta, 'uid' | 'epoch'> | 'absent' | 'invalid';
+  meta: Pick<ClusterMeta, 'uid' | 'epoch' | 'format'> | 'absent' | 'invalid';
   history: StoreHistory | 'absent' | 'invalid';
   /** The node's own record, if the program is an agent. */
   node?: 'present' | 'absent' | 'invalid';
@@ -40,10 +44,13 @@ export type StoreTrust =
   | { trusted: true; memory: StoreMemory; raised: boolean }
   | { trusted: false; memory: StoreMemory | undefined; refusal: StoreRefusal };
 
+/** Whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no store yet. */
 export function trustStore(before: StoreMemory | undefined, seen: StoreView): StoreTrust {
   const { revision, history } = seen;
   if (seen.meta === 'absent') return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
   const meta = seen.meta === 'invalid' ? (before ?? {}) : seen.meta;
+  const newer = formatRefusal(meta.format);
+  if (newer) return { trusted: false, memory: before && { ...before, format: newer.details.format }, refusal: newer };
   const epoch = meta.epoch ?? 0;
   const raised = before !== undefined && epoch > before.epoch;
   if (before && !raised) {
@@ -64,6 +71,11 @@ export function trustStore(before: StoreMemory | undefined, seen: StoreView): St
   return { trusted: true, memory, raised };
 }
 
+/** The refusal of a cluster with this format; undefined if this version understands it. */
+export function formatRefusal(format: number | undefined): Reason<'newer_format'> | undefined {
+  return isNewerFormat(format) ? reasonOf('newer_format', { format, supported: formatVersion }) : undefined;
+}
+
 /** Evidence that this is not the remembered store, whatever its revision. */
 function refusalOf(
   { uid: known, epoch, mark }: StoreMemory,
@@ -82,15 +94,29 @@ export function viewOfStore(clusterId: string, revision: number, read: (key: str
   const history = read(keyOf(clusterId, 'history'));
   return {
     revision,
-    meta: meta ? (meta.ok && meta.kind === 'cluster' ? meta.entry.record : 'invalid') : 'absent',
+    meta: viewOfMeta(meta),
     history: history ? (history.ok && history.kind === 'history' ? history.entry.record : 'invalid') : 'absent',
   };
+}
+
+/** Of an invalid meta record, only a newer format counts. */
+function viewOfMeta(meta: ParsedEntry | undefined): StoreView['meta'] {
+  if (!meta) return 'absent';
+  if (meta.ok && meta.kind === 'cluster') return meta.entry.record;
+  const format = formatOf(meta);
+  return format === undefined ? 'invalid' : { format };
+}
+
+/** The format that a meta record names; of an invalid record, only a newer one. */
+export function formatOf(meta: ParsedEntry | undefined): number | undefined {
+  if (!meta?.ok) return meta?.invalid.newerFormat;
+  return meta.kind === 'cluster' ? meta.entry.record.format : undefined;
 }
 
 /** The memory that a program saved to disk; undefined if it is invalid. */
 export function parseStoreMemory(value: unknown): StoreMemory | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
-  const { uid, epoch, revision, mark, set_back: setBack } = value as Record<string, unknown>;
+  const { uid, epoch, revision, mark, set_back: setBack, format } = value as Record<string, unknown>;
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(revision) || (uid !== undefined && typeof uid !== 'string')) return undefined;
   const { number, id, changes } = (mark ?? {}) as Partial<HistoryMark>;
   const isMark = typeof number === 'number' && typeof id === 'string' && typeof changes === 'number';
@@ -100,6 +126,7 @@ export function parseStoreMemory(value: unknown): StoreMemory | undefined {
     revision: Number(revision),
     ...(isMark && { mark: { number, id, changes } }),
     ...(setBack === true && { set_back: true }),
+    ...(isNewerFormat(format) && { format }),
   };
 }
 

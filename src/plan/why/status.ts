@@ -9,7 +9,7 @@ import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { nameOfStore } from '#plan/access/etcd-caveats.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
-import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
+import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 
 /** The cluster at one revision of its store. */
@@ -40,8 +40,8 @@ export interface StatusFinding {
 
 /** An overview of the cluster. A value is null if its record is missing or invalid; the counts include invalid records. */
 export interface ClusterStatus {
-  /** The state of the cluster's own record. */
-  meta: 'valid' | 'invalid' | 'missing';
+  /** The state of the cluster's own record. `newer`: this version does not support the format that it names. */
+  meta: 'valid' | 'invalid' | 'missing' | 'newer';
   cluster_id: string | null;
   environment: ClusterMeta['environment'] | null;
   uid: string | null;
@@ -62,8 +62,9 @@ export function summarizeCluster(facts: StatusFacts): ClusterStatus {
   const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
   const liveness = byId(all, 'liveness');
   const ready = recordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
+  const newer = formatRefusal(formatOf(all.find((one) => kindOf(one) === 'cluster')));
   return {
-    meta: meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
+    meta: newer ? 'newer' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
     cluster_id: meta?.cluster_id ?? null,
     environment: meta?.environment ?? null,
     uid: meta?.uid ?? null,
@@ -89,8 +90,13 @@ export function summarizeCluster(facts: StatusFacts): ClusterStatus {
       const { desired = null, ready = null, updated = null } = statuses.get(name) ?? {};
       return { name, valid: service !== undefined, managed: service?.run !== undefined, desired, ready, updated };
     }),
-    findings: findingsOf(facts),
+    // Records of a newer format may look invalid here, and must not be repaired.
+    findings: newer ? [findingOf('store', explainReason(newer))] : findingsOf(facts),
   };
+}
+
+function kindOf(parsed: ParsedEntry): Kind {
+  return parsed.ok ? parsed.kind : parsed.invalid.kind;
 }
 
 function idsOf(parsed: ParsedEntry): string[] {
@@ -99,7 +105,7 @@ function idsOf(parsed: ParsedEntry): string[] {
 
 /** An invalid record has an id but no value. */
 function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
-  const some = all.filter((one) => (one.ok ? one.kind : one.invalid.kind) === kind);
+  const some = all.filter((one) => kindOf(one) === kind);
   return new Map(some.map((one) => [idsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]));
 }
 

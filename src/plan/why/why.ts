@@ -13,7 +13,8 @@ import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/cluster/placement/ports.ts';
 import { type ClusterMemory, type ClusterTables, emptyMemory } from '#plan/cluster/state/snapshot.ts';
 import { signingApis } from '#plan/node/certificates/controller-order.ts';
-import { explain as explainCode } from '#model/reasons.ts';
+import { formatRefusal } from '#plan/store/store-trust.ts';
+import { explain as explainCode, explainReason } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { explainInstance } from './instance.ts';
@@ -103,6 +104,8 @@ function begin(input: WhyInput): Why {
 function explainCluster(why: Why): void {
   const { context, leader, tables } = why;
   const brokenMeta = context.invalid.meta;
+  const newer = formatRefusal(tables.meta?.record.format ?? brokenMeta?.newerFormat);
+  if (newer) why.block('the store', explainReason(newer));
   if (why.storeFull) why.block('the store', explainCode('store_full'));
   if (!tables.meta && !brokenMeta) why.block('the store', explainCode('no_meta'));
   for (const { record } of tables.controllers.values()) if (record.distrust) why.block('the store', record.distrust);
@@ -112,7 +115,7 @@ function explainCluster(why: Why): void {
     );
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
-  if (brokenMeta) {
+  if (brokenMeta && !newer) {
     why.block('the cluster', invalidRecordReason(brokenMeta), {
       since: brokenSince(why, brokenMeta),
       about: { edit: editCommand('cluster') },

@@ -4,6 +4,7 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
+import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
 import type { Context } from '#cli/context.ts';
@@ -23,7 +24,7 @@ export interface Administrator {
 
 /**
  * Runs `act` with full access, then closes the connections. Throws `store_denied` if authentication is on and the available credentials may
- * not manage users, and `invalid_argument` for an http endpoint.
+ * not manage users, `invalid_argument` for an http endpoint, and `store_too_new` for a cluster of a newer format.
  */
 export async function asAdministrator<T>(context: Context, source: CaSource, act: (one: Administrator) => Promise<T>): Promise<T> {
   refusePlaintext(context.endpoints);
@@ -44,6 +45,8 @@ export async function asAdministrator<T>(context: Context, source: CaSource, act
   const admin = context.over(connection);
   const access = openStoreAccess(context.clusterId, connection);
   try {
+    // The permissions of a newer format would look like excess ones.
+    await refuseNewerCluster(admin.store, context.clusterId);
     storeCa.learn(await authoritiesIn(admin));
     return await act({ ...common, admin, access });
   } finally {

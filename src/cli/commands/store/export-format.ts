@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { fileError } from '#platform/system/files.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
+import { formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { compareSums, type Item, type Sum, Summing } from '#store/copy.ts';
 
@@ -18,7 +19,8 @@ export interface ExportFacts {
   access?: SavedUsers;
 }
 interface Head extends ExportFacts {
-  photoncloud_export: 1;
+  /** The format version. */
+  photoncloud_export: number;
 }
 /** Bytes that are not UTF-8 are encoded as base64. */
 type Line = ({ key: string; value: string } | { key_base64: string; value_base64: string }) & { created?: number };
@@ -28,6 +30,11 @@ const cutOff = (where: string): PhotonError =>
     where,
     expected: 'the output of photoncloud-ctl store export',
   });
+
+function checkFormat({ photoncloud_export: format }: Partial<Head>, where: string): void {
+  if (isNewerFormat(format)) throw newerFormatError('invalid_argument', 'the export', format, where);
+  if (format !== formatVersion) throw cutOff(where);
+}
 
 export async function isDirectory(path: string): Promise<boolean> {
   if (path.endsWith('/')) return true;
@@ -89,7 +96,7 @@ export async function writeFileExport(path: string, facts: ExportFacts, items: A
   const summing = new Summing();
   const spell = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
   async function* lines(): AsyncGenerator<string> {
-    yield spell({ photoncloud_export: 1, ...facts });
+    yield spell({ photoncloud_export: formatVersion, ...facts });
     for await (const item of items) {
       summing.add(item);
       yield spell(lineOf(item));
@@ -135,7 +142,7 @@ export async function* readFileExport(path: string): AsyncGenerator<Item> {
     for await (const text of linesOf(path)) {
       const line = parsed(text, path);
       if (isFirst) {
-        if ((line as Partial<Head>).photoncloud_export !== 1) throw cutOff(path);
+        checkFormat(line, path);
         isFirst = false;
       } else if (expected) throw cutOff(path);
       else if ('digest' in line) expected = line as Sum;
@@ -245,7 +252,7 @@ async function writeFiles(path: string, facts: ExportFacts, items: AsyncIterable
     await write(name + (text === undefined ? suffixes.other : suffixes.record), text ?? item.value);
     if (item.created !== undefined) created[item.key.toString()] = item.created;
   }
-  const summary: Summary = { photoncloud_export: 1, ...facts, created };
+  const summary: Summary = { photoncloud_export: formatVersion, ...facts, created };
   await write(summaryName, `${JSON.stringify(summary, undefined, 2)}\n`);
   return summing.sum();
 }
@@ -287,7 +294,8 @@ async function readSummary(path: string): Promise<Summary> {
     throw thrown.code === 'ENOENT' ? cutOff(path) : thrown;
   });
   const summary = parsed(text, where) as Partial<Summary>;
-  if (summary.photoncloud_export !== 1 || typeof summary.created !== 'object') throw cutOff(where);
+  checkFormat(summary, where);
+  if (typeof summary.created !== 'object') throw cutOff(where);
   return summary as Summary;
 }
 

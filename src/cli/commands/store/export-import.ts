@@ -3,6 +3,7 @@
 // cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
+import { newerFormatError, newerFormatIn } from '#model/format.ts';
 import { clusterIn } from '#model/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
@@ -72,11 +73,11 @@ export async function exportStore(context: StoreContext, path: string): Promise<
 
 export async function importStore(context: StoreContext, path: string, force: boolean): Promise<number> {
   const read = (await isDirectory(path)) ? readDirectoryExport : readFileExport;
-  // Reads the whole export before the first write, to refuse a truncated one.
-  for await (const _ of read(path));
-  const users = await readAccess(path);
   const target = new Transfer(context.connection);
   try {
+    // This also reads the whole export before the first write, and so refuses a truncated one.
+    await refuseNewerClusters(read(path), target);
+    const users = await readAccess(path);
     const { sum, clusters } = await fill(target, read(path), { ...context, force });
     const rights = await restoreRights(context.connection, users);
     return printSummary(context, `written to ${context.endpoints.join(', ')}`, sum, { clusters, ...rights });
@@ -101,6 +102,7 @@ export async function copyStore(
   const target = new Transfer({ ...context.connection, endpoints });
   try {
     const seen = { leased: 0, revision: 0 };
+    await refuseNewerClusters(itemsOf(source, { ...seen }), target);
     const { sum, clusters } = await fill(target, itemsOf(source, seen), { ...context, endpoints, force });
     const users = await saveUsers({ ...context.connection, endpoints: sources });
     const rights = await restoreRights({ ...context.connection, endpoints }, users);
@@ -108,6 +110,15 @@ export async function copyStore(
   } finally {
     source.close();
     target.close();
+  }
+}
+
+/** Throws `store_too_new` if a cluster among the items has a newer format, there or in the target. */
+async function refuseNewerClusters(items: AsyncIterable<Item>, target: Transfer): Promise<void> {
+  for await (const { key, value } of items) {
+    if (kindOf(key.toString()) !== 'cluster') continue;
+    const format = newerFormatIn(value.toString()) ?? newerFormatIn((await target.get(key))?.toString() ?? '');
+    if (format !== undefined) throw newerFormatError('store_too_new', 'the cluster', format, key.toString());
   }
 }
 

@@ -8,6 +8,7 @@ import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/agents/context.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { OpContext } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { bytesText } from '#model/bytes.ts';
@@ -34,6 +35,8 @@ export interface DeletedVolume {
  */
 export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
   await checkExists(context);
+  // Agents delete the data before any record is written.
+  await refuseNewerCluster(context.store, context.clusterId);
   return withAgents(context, (agents) => deleteThrough(context, agents, input));
 }
 

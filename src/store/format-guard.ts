@@ -1,0 +1,55 @@
+// Keeps a program from writing to a cluster whose format it does not understand.
+// Guarantees: reads the meta record before each transaction, so the refusal ends as soon as the format returns. Reads are never refused.
+import { PhotonError } from '#model/errors.ts';
+import { formatIn, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
+import { keyOf } from '#model/keys.ts';
+import type { Store } from '#platform/ports.ts';
+
+/**
+ * Returns the format that the meta record names; undefined if none. Throws `store_too_new` if it is newer than this program's, and
+ * `store_*` if the store does not answer.
+ */
+export async function refuseNewerCluster(store: Pick<Store, 'get'>, clusterId: string): Promise<number | undefined> {
+  const key = keyOf(clusterId, 'cluster');
+  const format = formatIn((await store.get(key)).kv?.value ?? '');
+  if (isNewerFormat(format)) throw newerFormatError('store_too_new', 'the cluster', format, key);
+  return format;
+}
+
+function refuseChange(key: string, before: number | undefined, after: number | undefined): void {
+  // A new record, or one that a person wrote without the field, may get any format that this program supports.
+  if (before === undefined ? !isNewerFormat(after) : after === before) return;
+  throw new PhotonError('invalid_record', '$.format changes only with an upgrade', {
+    where: key,
+    expected: `format: ${before ?? formatVersion}`,
+    next: 'Nothing was changed. Keep that field as it was',
+  });
+}
+
+/**
+ * The same store, whose transactions throw `store_too_new` if the cluster has a newer format, and `invalid_record` if they would change or
+ * remove its `format`. `exceptPrefix`: keys that may be written in any format.
+ */
+export function withFormatGuard(store: Store, clusterId: string, exceptPrefix?: string): Store {
+  const metaKey = keyOf(clusterId, 'cluster');
+  return {
+    transact: async (guards, operations) => {
+      if (operations.some(({ key }) => exceptPrefix === undefined || !key.startsWith(exceptPrefix))) {
+        const format = await refuseNewerCluster(store, clusterId);
+        const meta = operations.find(({ key }) => key === metaKey);
+        // An empty value is no record: it only tests the permission to write.
+        if (meta?.type === 'put' && meta.value !== '') refuseChange(metaKey, format, formatIn(meta.value));
+      }
+      return store.transact(guards, operations);
+    },
+    get: (key) => store.get(key),
+    list: (prefix, options) => store.list(prefix, options),
+    watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
+    leaseGrant: (ttlS) => store.leaseGrant(ttlS),
+    leaseKeepAlive: (lease) => store.leaseKeepAlive(lease),
+    leaseTimeToLive: (lease) => store.leaseTimeToLive(lease),
+    leaseRevoke: (lease) => store.leaseRevoke(lease),
+    compact: (revision) => store.compact(revision),
+    close: () => store.close(),
+  };
+}

@@ -12,12 +12,12 @@ import type {
   Signer,
   Store,
 } from '#platform/ports.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import type { UserIds } from './processes/users.ts';
 import type { Engines } from './drivers/engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
+import type { Part } from './part.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {
@@ -82,12 +82,13 @@ export interface AgentInterfaces {
   /** Keeps the output of an instance before its unit is removed. Never rejects. */
   keepLogs?: (service: string, instanceId: string) => Promise<void>;
   /** Learns in each pass which instances people can reach through this agent. */
-  tunnels?: { follow(instances: readonly LocalInstance[]): void };
+  tunnels?: Part;
   /** Learns which instances run here. */
-  usage?: { follow(work: readonly LocalInstance[]): void };
+  usage?: Part;
   /** The disk with the engines' images and volumes; undefined if it is on another machine, or not known yet. */
   engineDisk?: () => Promise<DiskSpace | undefined>;
-  volumes?: { follow(work: readonly LocalInstance[]): void };
+  /** Learns which volumes are in use. */
+  volumes?: Part;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */

@@ -1,14 +1,14 @@
 // Prometheus metrics of an agent.
-import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
-import type { NodeAction, NodePlan, NodeSnapshot, TrustLevel } from '#plan/node/snapshot.ts';
+import type { NodeAction, TrustLevel } from '#plan/node/snapshot.ts';
 import type { EventOutcome } from '#store/events.ts';
+import type { Part } from './part.ts';
 
-export interface AgentMetrics {
+/** `follow` sets the gauges; the other methods count what has just ended. */
+export interface AgentMetrics extends Part {
   pass(done: { durationMs: number; failed: boolean }): void;
   action(action: NodeAction, ok: boolean, durationMs: number): void;
   events(outcome: EventOutcome, count: number): void;
-  record(snapshot: NodeSnapshot, plan: NodePlan, work: readonly LocalInstance[]): void;
 }
 
 const trustLevels: readonly TrustLevel[] = ['trusted', 'frozen', 'waiting'];
@@ -22,6 +22,7 @@ export interface AgentName {
 /** The line of /metrics that identifies the agent. */
 export const infoLine = ({ cluster, node }: AgentName): string => `photoncloud_agent_info{cluster="${cluster}",node="${node}"} 1`;
 
+/** Registers the metrics in `registry`. */
 export function createAgentMetrics(registry: Registry, name: AgentName): AgentMetrics {
   const registers = [registry];
   new Gauge({
@@ -82,7 +83,7 @@ export function createAgentMetrics(registry: Registry, name: AgentName): AgentMe
       if (ok && action.kind === 'remove_image') removedImages.inc(action.sizeBytes);
     },
     events: (outcome, count) => events.inc({ outcome }, count),
-    record: (snapshot, plan, work) => {
+    follow: ({ snapshot, plan, work }) => {
       for (const state of trustLevels) store.set({ state }, state === snapshot.trustLevel ? 1 : 0);
       units.reset();
       for (const one of work) units.inc({ state: one.unit.known ? (one.unit.value?.state ?? 'absent') : 'unknown' });

@@ -18,6 +18,7 @@ import { type LogSource, sendLogs } from './logs.ts';
 import { Tunnels } from './tunnels.ts';
 import { answerUsage, type UsageSource } from './usage.ts';
 import { answerVolumes, type VolumeSource } from './volumes.ts';
+import type { PassResult } from '#agent/part.ts';
 
 export interface AgentApiOptions extends UsageSource, VolumeSource {
   store: Store;
@@ -33,7 +34,8 @@ export interface AgentApiOptions extends UsageSource, VolumeSource {
 
 export interface AgentApi {
   port: number;
-  tunnels: Pick<Tunnels, 'follow'>;
+  /** A part of the agent. It has no `close`, as tunnels end with the API. */
+  tunnels: { follow(pass: Pick<PassResult, 'work'>): void };
   close(): Promise<void>;
 }
 
@@ -88,7 +90,7 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   log.info({ address, port }, 'serving the API');
   return {
     port,
-    tunnels,
+    tunnels: { follow: ({ work }) => tunnels.follow(work) },
     close: async () => {
       renewal.cancel();
       gate.close();

@@ -5,6 +5,7 @@ import type { HookCall, HookTarget } from '#plan/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Log, Prober } from '#platform/ports.ts';
+import type { Part, PassResult } from '#agent/part.ts';
 
 export interface HooksOptions {
   prober: Prober;
@@ -15,7 +16,8 @@ export interface HooksOptions {
   onChange: (name: string) => void;
 }
 
-export class Hooks {
+/** The running and finished calls, by `service/instance`. */
+export class Hooks implements Part {
   readonly #options: HooksOptions;
   #calls = new Map<string, HookCall>();
 
@@ -23,7 +25,7 @@ export class Hooks {
     this.#options = options;
   }
 
-  async load(): Promise<void> {
+  async start(): Promise<void> {
     const { files, path } = this.#options;
     const kept = (await files.readAs(path, asJson)) as Record<string, Partial<HookCall> | null> | null | undefined;
     for (const [name, call] of Object.entries(kept ?? {})) {
@@ -49,7 +51,8 @@ export class Hooks {
   }
 
   /** Forgets the calls of instances of which nothing is left. */
-  prune(names: ReadonlySet<string>): void {
+  follow({ work }: Pick<PassResult, 'work'>): void {
+    const names = new Set(work.map(({ name }) => name));
     for (const [name, call] of this.#calls) if (call.over && !names.has(name)) this.#calls.delete(name);
   }
 

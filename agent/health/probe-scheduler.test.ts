@@ -22,10 +22,10 @@ test('an exception in a probe skips only that probe', async () => {
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
   const prober = { probe, call: () => assert.fail('nothing is stopped') };
   const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, engines: {}, onChange: () => undefined });
-  probes.follow([work]);
+  probes.follow({ work: [work] });
   await clock.advance(20_000);
   assert.ok(asked > 1);
   assert.equal(probes.states().get('web-0')?.ready, true);
-  probes.stop();
+  probes.close();
   assert.equal(clock.pending, 0);
 });

@@ -13,6 +13,7 @@ import { afterProbe, firstProbeState, probePauseMs, runKey } from '#plan/node/he
 import { checkProblem } from '#plan/node/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/node/health/probing.ts';
 import type { Engines } from '#agent/drivers/engines.ts';
+import type { Part, PassResult } from '#agent/part.ts';
 
 interface Probed {
   unit: string;
@@ -50,7 +51,8 @@ function desiredOf(work: LocalInstance): Omit<Probed, 'state'> | undefined {
   return { unit, startedAt: found?.startedAt, target, health };
 }
 
-export class Probes {
+/** The probes of all instances, and their states. */
+export class Probes implements Part {
   readonly #options: ProbesOptions;
   readonly #probed = new Map<string, Probed>();
 
@@ -59,7 +61,7 @@ export class Probes {
   }
 
   /** Probes exactly the instances in `work`. While an engine is unreachable, existing probes continue. */
-  follow(work: readonly LocalInstance[]): void {
+  follow({ work }: Pick<PassResult, 'work'>): void {
     const known = new Map(work.map((one) => [one.name, one]));
     for (const [name, probed] of this.#probed) {
       const one = known.get(name);
@@ -77,7 +79,7 @@ export class Probes {
     return new Map([...this.#probed].map(([name, probed]) => [name, probed.state]));
   }
 
-  stop(): void {
+  close(): void {
     for (const [name, probed] of this.#probed) this.#drop(name, probed);
   }
 

@@ -1,7 +1,6 @@
 // Follows the revoked certificates of this node, and the certificate authorities, in the store.
 // Guarantees: uses its own mirror, so that no other work waits for it. If the store is unreachable, or a record becomes unreadable, the
 // last known content stays.
-// The caller must: call close().
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
@@ -13,6 +12,7 @@ import { jitterOf } from '#plan/security/certificate-lifetime.ts';
 import { revokedView } from '#plan/node/certificates/replacement.ts';
 import type { CertificateView } from '#plan/node/snapshot.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
+import type { Part } from '#agent/part.ts';
 
 export interface RevocationsOptions {
   store: Store;
@@ -30,7 +30,8 @@ interface Known {
   seenMs: number;
 }
 
-export class Revocations {
+/** Answers from the last known records. */
+export class Revocations implements Part {
   readonly #options: RevocationsOptions;
   readonly #prefix: string;
   /** By key. Includes revocations that name no node. */
@@ -43,7 +44,7 @@ export class Revocations {
     this.#prefix = prefixOf(options.clusterId, 'revoked-certificate');
   }
 
-  open(): void {
+  start(): void {
     this.#mirror = openMirror(this.#options.store, [this.#prefix, keyOf(this.#options.clusterId, 'ca')], this.#options);
     this.#mirror.onChange((change) => retryOnce('record', () => this.#take(change)));
   }

@@ -11,6 +11,7 @@ import { asJson } from '#platform/system/state-files.ts';
 import { storeOf } from '#agent/drivers/engines.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import type { AgentConfig } from '#agent/config.ts';
+import type { Part } from '#agent/part.ts';
 
 export interface ImageCleanerOptions {
   interfaces: Pick<AgentInterfaces, 'clock' | 'engineDisk' | 'engines' | 'files' | 'log' | 'signer'>;
@@ -26,7 +27,8 @@ const everyMs = 5 * 60_000;
 /** An older answer of the engine and the controller may be wrong by now. */
 const freshMs = 30_000;
 
-export class ImageCleaner {
+/** Offers the planner one unused image at a time. */
+export class ImageCleaner implements Part {
   readonly #options: ImageCleanerOptions;
   #pulled: readonly PulledImage[] = [];
   #savedText = '';
@@ -39,7 +41,7 @@ export class ImageCleaner {
     this.#options = options;
   }
 
-  async load(): Promise<void> {
+  async start(): Promise<void> {
     const { interfaces, path } = this.#options;
     this.#pulled = (await interfaces.files.readAs(path, (text) => pulledIn(asJson(text)))) ?? [];
   }

@@ -1,6 +1,5 @@
 // Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
-// The caller must: call close().
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import { sameJson } from '#model/json.ts';
@@ -10,6 +9,7 @@ import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
 import { ServiceAddresses } from './service-addresses.ts';
+import type { Part } from '#agent/part.ts';
 
 /** Each look starts processes, and many changes in a row start many passes. */
 const freshMs = 10_000;
@@ -30,7 +30,8 @@ export interface FilterObserverOptions {
   onChange: () => void;
 }
 
-export class FilterObserver {
+/** Does nothing if the agent must leave the packet filter alone. */
+export class FilterObserver implements Part {
   readonly #interfaces: FilterObserverOptions['interfaces'];
   readonly #hasNames: boolean;
   readonly #resolvConf: string;
@@ -53,7 +54,7 @@ export class FilterObserver {
     this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
   }
 
-  open(): void {
+  start(): void {
     const { packetFilter } = this.#interfaces;
     if (!packetFilter) return;
     this.#addresses.open();

@@ -1,7 +1,6 @@
 // Reports which services call those of this node, for suggested policies.
 // Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a sidecar does not
 // answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
-// The caller must: call stop().
 import type { Clock, Guard, Log, Random, SidecarAdmin, Store, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -9,6 +8,7 @@ import type { SeenCalls } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { nextReport } from '#plan/security/seen-calls.ts';
 import { commit } from '#store/commit.ts';
+import type { Part } from '#agent/part.ts';
 
 /** A sidecar that crashes forgets the callers of this time. */
 const everyMs = 60_000;
@@ -31,7 +31,8 @@ interface Reported {
   modRevision: number;
 }
 
-export class CallReports {
+/** Asks the sidecars about once a minute. */
+export class CallReports implements Part {
   readonly #options: CallReportsOptions;
   /** The record in the store; undefined if it must be read. */
   #reported: Reported | undefined;
@@ -47,7 +48,7 @@ export class CallReports {
     this.#timer = repeatSpread(this.#options, everyMs, () => this.#report(), onFailure);
   }
 
-  stop(): void {
+  close(): void {
     this.#timer?.cancel();
   }
 

@@ -60,7 +60,7 @@ test('continuous refusals are reported less and less often but completely, a new
   reported.length = 0;
   knocks.push({ ...refusal, reason: 'expired' });
   await clock.advance(220_000);
-  reports.stop();
+  reports.close();
   assert.deepEqual(
     reported.map(({ reason }) => reason),
     ['expired'],

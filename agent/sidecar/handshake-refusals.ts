@@ -1,10 +1,10 @@
 // Reports handshakes that the sidecars of this node refused to the controllers, as counts for the audit log.
 // Guarantees: reports only new refusals, at most every few minutes. A repeated refusal is reported less and less often, but at least once a
 // day, so that one failing client does not fill the audit log. If a report fails, its counts are kept for the next one, up to a limit.
-// The caller must: call stop().
 import type { Clock, Log, Random, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import { type Refusal, Refusals } from '#plan/security/refusal-counts.ts';
+import type { Part } from '#agent/part.ts';
 
 const everyMs = 180_000;
 const longestMs = 86_400_000;
@@ -26,7 +26,8 @@ interface LastReport {
   pauseMs: number;
 }
 
-export class RefusalReports {
+/** Asks the sidecars about every three minutes. */
+export class RefusalReports implements Part {
   readonly #options: RefusalReportsOptions;
   readonly #unreported = new Refusals();
   readonly #reported = new Map<string, LastReport>();
@@ -42,7 +43,7 @@ export class RefusalReports {
     this.#timer = repeatSpread(this.#options, everyMs, () => this.#report(), onFailure);
   }
 
-  stop(): void {
+  close(): void {
     this.#timer?.cancel();
   }
 

@@ -2,7 +2,6 @@
 // Guarantees: while a task runs, at most one write in five seconds, and only for new output. After the task has ended, its last lines are
 // saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be saved within 30 s, the agent
 // logs a warning and the task ends without it.
-import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -12,6 +11,7 @@ import { reportedKeyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import type { Engines } from '#agent/drivers/engines.ts';
 import { commit } from '#store/commit.ts';
+import type { Part, PassResult } from '#agent/part.ts';
 
 export interface TaskOutputsOptions {
   store: Store;
@@ -20,6 +20,8 @@ export interface TaskOutputsOptions {
   clusterId: string;
   nodeId: string;
   engines: Engines;
+  /** The own session, while the store is trusted. */
+  guard: () => Guard | undefined;
   /** Called when the last output of a task is saved, or can't be saved. */
   onKept: (name: string) => void;
 }
@@ -42,10 +44,10 @@ interface Followed {
   busy: boolean;
 }
 
-export class TaskOutputs {
+/** Reads the output of each task on its own timer. */
+export class TaskOutputs implements Part {
   readonly #options: TaskOutputsOptions;
   readonly #followed = new Map<string, Followed>();
-  #guard: () => Guard | undefined = () => undefined;
 
   constructor(options: TaskOutputsOptions) {
     this.#options = options;
@@ -56,9 +58,8 @@ export class TaskOutputs {
     return new Set([...this.#followed.values()].filter(({ kept }) => kept).map(({ name }) => name));
   }
 
-  /** Follows exactly the tasks in `work` that have a unit. `guard`: the own session, while the store is trusted. */
-  follow(work: readonly LocalInstance[], guard: () => Guard | undefined): void {
-    this.#guard = guard;
+  /** Follows exactly the tasks in `work` that have a unit. */
+  follow({ work }: Pick<PassResult, 'work'>): void {
     const desired = new Set<string>();
     for (const one of work) {
       const { name, assignment, unit, origin } = one;
@@ -73,7 +74,7 @@ export class TaskOutputs {
     for (const [name, followed] of this.#followed) if (!desired.has(name)) this.#drop(name, followed);
   }
 
-  stop(): void {
+  close(): void {
     for (const [name, followed] of this.#followed) this.#drop(name, followed);
   }
 
@@ -149,7 +150,7 @@ export class TaskOutputs {
   async #write(followed: Followed, { text, cut }: Output): Promise<string | undefined> {
     const { store, clock, clusterId, nodeId } = this.#options;
     const { service, instance_id, job } = followed.assignment;
-    const fence = this.#guard();
+    const fence = this.#options.guard();
     if (!job) return undefined;
     if (!fence) return 'the agent does not follow the store';
     const key = reportedKeyOf(clusterId, nodeId, 'job-output', service, job.run_id, String(job.index));

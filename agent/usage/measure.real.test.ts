@@ -55,9 +55,11 @@ async function untilUsed(driver: DriverName, unit: Unit, change: Partial<Unit> =
   const meter = new UsageMeter({ clock: systemClock, measure, resources: {} });
   const assignment = assignmentOf(unit.labels.instance, { run: { driver } });
   const value = { ...unit, ...change };
-  meter.follow([
-    { name: `web/${unit.labels.instance}`, assignment, origin: 'assigned', unit: { known: true, value }, memory: {}, outage: 'none' },
-  ]);
+  meter.follow({
+    work: [
+      { name: `web/${unit.labels.instance}`, assignment, origin: 'assigned', unit: { known: true, value }, memory: {}, outage: 'none' },
+    ],
+  });
   return waitFor('a tenth of a processor and 50 MB', async () => {
     const [load] = (await meter.load()).instances;
     const { cpu_millicores: cpu = 0, memory_bytes: memory = 0 } = load ?? {};

@@ -34,7 +34,7 @@ function instance(id: string, unit?: Partial<LocalInstance>): LocalInstance {
 
 test('all readers together cause one measurement every two seconds, and none without them', async () => {
   const { clock, measured, meter } = simulated();
-  meter.follow([instance('web-0')]);
+  meter.follow({ work: [instance('web-0')] });
   await clock.advance(60_000);
   assert.deepEqual(measured, []);
   const start = clock.monotonic();
@@ -50,7 +50,7 @@ test('all readers together cause one measurement every two seconds, and none wit
 
 test('a jump of the wall clock does not change rates, and a measurement of long ago is not used for them', async () => {
   const { clock, measured, meter } = simulated();
-  meter.follow([instance('web-0')]);
+  meter.follow({ work: [instance('web-0')] });
   await meter.sample();
   await clock.advance(5000);
   clock.jumpWall(-3_600_000);
@@ -70,7 +70,7 @@ test('series of an instance disappear with it, but not while its engine does not
     await clock.advance(2000);
     return (await registry.metrics()).split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   };
-  meter.follow([instance('web-0'), instance('web-1')]);
+  meter.follow({ work: [instance('web-0'), instance('web-1')] });
   const both = await scrape();
   for (const line of [
     'photoncloud_instance_cpu_seconds_total{service="web",instance_id="web-0"} 1',
@@ -81,11 +81,11 @@ test('series of an instance disappear with it, but not while its engine does not
   ])
     assert.ok(both.includes(line), `${line} is not in\n${both.join('\n')}`);
   assert.ok(!both.some((line) => line.includes('network')), 'unknown values have no series');
-  meter.follow([instance('web-0', { unit: { known: false, reason: 'the engine does not answer' } })]);
+  meter.follow({ work: [instance('web-0', { unit: { known: false, reason: 'the engine does not answer' } })] });
   const one = await scrape();
   assert.ok(one.some((line) => line.includes('web-0')));
   assert.ok(!one.some((line) => line.includes('web-1')));
-  meter.follow([]);
+  meter.follow({ work: [] });
   assert.deepEqual(
     (await scrape()).filter((line) => line.includes('instance')),
     [],

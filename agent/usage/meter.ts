@@ -6,6 +6,7 @@ import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/usage/usage.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { Measure, RunningUnit } from './measure.ts';
+import type { Part, PassResult } from '#agent/part.ts';
 
 export interface UsageMeterOptions {
   clock: Clock;
@@ -21,7 +22,7 @@ const everyMs = 2000;
 const longestMs = 10_000;
 const mostInstances = 1000;
 
-export class UsageMeter {
+export class UsageMeter implements Part {
   readonly #options: UsageMeterOptions;
   #running: ReadonlyMap<string, Running> = new Map();
   #open: Promise<Sample> | undefined;
@@ -33,7 +34,7 @@ export class UsageMeter {
   }
 
   /** Measures these instances from now on. */
-  follow(work: readonly LocalInstance[]): void {
+  follow({ work }: Pick<PassResult, 'work'>): void {
     const known = this.#running;
     // If the engine does not answer, its containers still run.
     const running = work.flatMap((one) => (one.unit.known ? (runningOf(one) ?? []) : (known.get(one.name) ?? [])));

@@ -45,7 +45,7 @@ async function node() {
 
 test('an agent reports its own volumes and those that instances use, and no others', async () => {
   const { measured, volumes } = await node();
-  volumes.follow([instance(['data', 'by-hand', '/srv/files']), instance(['/etc'], false)]);
+  volumes.follow({ work: [instance(['data', 'by-hand', '/srv/files']), instance(['/etc'], false)] });
   assert.deepEqual(measured, [], 'nothing is measured before a person asks');
   const found = (await volumes.list()).map(({ is_own, size_bytes, source }) => [source, is_own, size_bytes]);
   assert.deepEqual(found, [
@@ -57,7 +57,7 @@ test('an agent reports its own volumes and those that instances use, and no othe
 
 test('a large directory delays an answer by seconds at most, and the longer it takes, the less often it is measured', async () => {
   const { clock, measured, volumes } = await node();
-  volumes.follow([instance(['/srv/huge'])]);
+  volumes.follow({ work: [instance(['/srv/huge'])] });
   const ask = async (): Promise<number | undefined> => {
     const list = volumes.list();
     await clock.advance(3000);
@@ -94,10 +94,10 @@ test('an agent deletes only its own unused volumes, after the audit has the requ
 test('an agent keeps the volume of an instance whose container does not exist yet', async () => {
   const { engine, id, reports, volumes } = await node();
   await engine.remove(id);
-  volumes.follow([instance(['data'], false)]);
+  volumes.follow({ work: [instance(['data'], false)] });
   await assert.rejects(volumes.remove('anna', 'data'), { code: 'conflict', message: /^instance web-0 uses the volume data$/ });
   assert.deepEqual(reports, []);
-  volumes.follow([]);
+  volumes.follow({ work: [] });
   assert.equal(await volumes.remove('anna', 'data'), true);
 });
 

@@ -4,10 +4,10 @@ import { mountedVolumes, shareableVolumes } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import type { Clock, VolumeStore } from '#platform/ports.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
+import type { Part, PassResult } from '#agent/part.ts';
 
 export interface NodeVolumesOptions {
   clock: Clock;
@@ -22,7 +22,7 @@ export interface NodeVolumesOptions {
 const patienceMs = 3000;
 const mostVolumes = 10_000;
 
-export class NodeVolumes {
+export class NodeVolumes implements Part {
   readonly #options: NodeVolumesOptions;
   #used: ReadonlySet<string> = new Set();
   /** Instances that should run, by volume. Their containers may not exist yet. */
@@ -33,7 +33,7 @@ export class NodeVolumes {
   }
 
   /** Instances without a container or process do not count: the policy of the node may refuse their paths. */
-  follow(work: readonly LocalInstance[]): void {
+  follow({ work }: Pick<PassResult, 'work'>): void {
     const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
     this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
     const expected = work.map(({ assignment }) => assignment).filter(({ desired }) => desired === 'running');

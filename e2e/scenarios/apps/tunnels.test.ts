@@ -108,7 +108,9 @@ async function startApps(): Promise<void> {
   });
   const stateOf = (service: string) => (service === 'ended' ? ('exited' as const) : ('running' as const));
   const value = names.map((service) => unit(`${service}-0`, { pid: process.pid, state: stateOf(service) }, service));
-  api.tunnels.follow(localInstancesOf(nodeState({ assignments, engines: { docker: undefined, process: { known: true, value } } })));
+  api.tunnels.follow({
+    work: localInstancesOf(nodeState({ assignments, engines: { docker: undefined, process: { known: true, value } } })),
+  });
   for (const [at, service] of names.entries()) {
     const instance_id = `${service}-0`;
     await put('instance', [service, instance_id], {

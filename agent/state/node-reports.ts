@@ -1,0 +1,95 @@
+// Offers each pass to the reporter, with the facts and conditions of the node.
+// Guarantees: offers nothing unless the store is trusted.
+import type { Node } from '#model/generated.ts';
+import { explain } from '#model/reasons.ts';
+import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
+import { addressProblem } from '#plan/node/machine-address.ts';
+import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { EventRecorder } from '#store/events.ts';
+import type { ApplyContext } from '#agent/apply.ts';
+import type { Part, PassResult } from '#agent/part.ts';
+import { AddressCheck } from './machine-address.ts';
+import type { EngineWarnings, Observer } from './observe.ts';
+import { Reporter } from './report.ts';
+import type { Session } from './session.ts';
+
+interface NodeReportsOptions {
+  context: ApplyContext;
+  observer: Observer;
+  events: EventRecorder;
+  storeEndpoints: () => readonly string[];
+  session: () => Session | undefined;
+  /** Conditions that other parts have found. */
+  conditions: () => ConditionView[];
+  /** Called if a report is due without any change: start a pass. */
+  onDue: () => void;
+}
+
+const warningsEveryMs = 60_000;
+
+/** Reports the node and its instances. Each written change is also an event. */
+export class NodeReports implements Part {
+  readonly reporter: Reporter;
+  readonly #options: NodeReportsOptions;
+  readonly #addressCheck: AddressCheck;
+  #warnings: { value: EngineWarnings | undefined; atMs: number } | undefined;
+
+  constructor(options: NodeReportsOptions) {
+    this.#options = options;
+    const { context, events, storeEndpoints, onDue } = options;
+    const { interfaces, config, restarts, images } = context;
+    const nodeId = config.node.node_id;
+    this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints, mayMove: config.node.follow_address === true });
+    this.reporter = new Reporter({
+      ...interfaces,
+      clusterId: config.cluster.cluster_id,
+      nodeId,
+      restarts,
+      images,
+      onInstance: (before, after) => events.note(eventsOfInstance(before, after)),
+      onNode: (before, after) => events.note(eventsOfNode(nodeId, before, after)),
+      onDue,
+    });
+  }
+
+  async follow({ reading, snapshot, plan, work }: PassResult): Promise<void> {
+    const session = this.#options.session();
+    if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
+    const { apiPort, facts } = this.#options.context.interfaces;
+    const conditions = [...reading.conditions, ...(await this.#warningConditions())];
+    // The record was valid when the store was found to be trusted.
+    const node = JSON.parse(reading.node.value) as Node;
+    const address = await this.#addressCheck.check(node.ip);
+    const problem = addressProblem(address);
+    if (problem) conditions.push(problem);
+    conditions.push(...this.#options.conditions());
+    const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
+    this.reporter.offer({
+      snapshot,
+      plan,
+      work,
+      node,
+      facts: { machineId, hostname, cpuMillicores, memoryBytes, conditions, address, ...(apiPort !== undefined && { apiPort }) },
+      heartbeatS: reading.heartbeatS,
+      session,
+    });
+  }
+
+  close(): Promise<void> {
+    return this.reporter.close();
+  }
+
+  async #warningConditions(): Promise<ConditionView[]> {
+    const { context, observer } = this.#options;
+    const now = context.interfaces.clock.monotonic();
+    if (!this.#warnings || now - this.#warnings.atMs >= warningsEveryMs) {
+      const value = await observer.engineWarnings();
+      this.#warnings = { value: value ?? this.#warnings?.value, atMs: now };
+    }
+    const { liveRestore = true, missingLimits: limits = [] } = this.#warnings.value ?? {};
+    return [
+      ...(liveRestore ? [] : [{ type: 'live_restore_off', ...explain('live_restore_off') }]),
+      ...(limits.length === 0 ? [] : [{ type: 'limits_off', ...explain('limits_off', { limits }) }]),
+    ];
+  }
+}

@@ -1,0 +1,139 @@
+// Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of agent.ts.
+import type { PhotonError } from '#model/errors.ts';
+import type { Guard } from '#platform/ports.ts';
+import { createEventRecorder } from '#store/events.ts';
+import { Actions } from './actions.ts';
+import type { ApplyContext } from './apply.ts';
+import type { AgentConfig, AgentPaths } from './config.ts';
+import { listEngines } from './drivers/engines.ts';
+import { Hooks } from './health/pre-stop-hooks.ts';
+import { Probes } from './health/probe-scheduler.ts';
+import { NodeIdentity } from './identity/node-certificate.ts';
+import { Revocations } from './identity/revocations.ts';
+import { TrustBundle } from './identity/trust-bundle.ts';
+import { ImageCleaner } from './images/image-cleaner.ts';
+import type { AgentInterfaces } from './interfaces.ts';
+import type { AgentMetrics } from './metrics.ts';
+import { FilterObserver } from './packet-filter/observe.ts';
+import type { PassResult } from './part.ts';
+import { MeshStore } from './sidecar/sidecar.ts';
+import { ServiceUsers } from './processes/service-users.ts';
+import { AgentIdentity } from './state/agent-identity.ts';
+import { DesiredStateReader } from './state/desired.ts';
+import { TaskOutputs } from './state/job-output.ts';
+import { NodeRecords } from './state/node-records.ts';
+import { NodeReports } from './state/node-reports.ts';
+import { NodeSession } from './state/node-session.ts';
+import { Observer } from './state/observe.ts';
+import { SavedState } from './state/saved-state.ts';
+import { SnapshotMaker } from './state/snapshot.ts';
+import { OutageTimer } from './state/store-outage.ts';
+
+/** What parts are built from. */
+export interface Wiring {
+  interfaces: AgentInterfaces;
+  config: AgentConfig;
+  metrics: AgentMetrics | undefined;
+  /** The options that many parts take. */
+  common: AgentInterfaces & {
+    clusterId: string;
+    nodeId: string;
+    paths: AgentPaths;
+    storeEndpoints: () => readonly string[];
+    /** For writes beside the reports: the own session, while the store is trusted. */
+    guard: () => Guard | undefined;
+  };
+  /** Asks for a pass; without a key, for a full one. */
+  mark: (key?: string) => void;
+  lastPass: () => PassResult | undefined;
+  /** Ends the loop, and gives the reason to `Agent.ended`. */
+  end: (error: PhotonError) => void;
+}
+
+/** See `createNamedParts`. */
+export type NamedParts = ReturnType<typeof createNamedParts>;
+
+/** Creates the parts that the loop or another part calls, and starts none. */
+export function createNamedParts(wiring: Wiring) {
+  const { common, metrics, mark, lastPass } = wiring;
+  const context = createApplyContext(wiring);
+  const events = createEventRecorder({
+    ...common,
+    by: `agent/${common.nodeId}`,
+    fence: common.guard,
+    ttlS: () => lastPass()?.reading.eventsTtlS ?? 0,
+    kept: { files: common.files, path: common.paths.eventsLease },
+    onOutcome: (outcome, count) => metrics?.events(outcome, count),
+  });
+  const identity = new AgentIdentity(common);
+  const observer = new Observer({ ...common, onLate: () => mark('late') });
+  const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
+  const saved = createSavedState(wiring, context.identity, revocations);
+  const reports: NodeReports = new NodeReports({
+    context,
+    observer,
+    events,
+    storeEndpoints: common.storeEndpoints,
+    session: () => session.current,
+    conditions: () => saved.conditions(),
+    onDue: () => mark('report'),
+  });
+  const session = new NodeSession({
+    ...common,
+    identity,
+    events,
+    onChange: () => {
+      // The controller may have marked instances as lost while there was no session.
+      reports.reporter.forget();
+      mark();
+    },
+    onRefused: wiring.end,
+  });
+  const records = new NodeRecords({
+    ...common,
+    onLiveness: (kv, revision) => session.current?.seen(kv, revision),
+    onChange: (key) => {
+      if (key !== undefined) reports.reporter.noteChange(key);
+      mark(key);
+    },
+  });
+  const probes = new Probes({ ...common, onChange: mark });
+  const actions = new Actions({ context, events, metrics, onFree: mark });
+  const snapshots = new SnapshotMaker({ context, observer, revocations });
+  return { actions, context, events, identity, probes, records, reports, revocations, saved, session, snapshots };
+}
+
+/** What the handlers of actions and the snapshot share. */
+function createApplyContext({ interfaces, config, common, mark }: Wiring): ApplyContext {
+  const { clock, clusterId, files, log, paths, prober, uid } = common;
+  const bundle = new TrustBundle(files, paths.bundle);
+  return {
+    interfaces,
+    config,
+    paths,
+    bundle,
+    identity: new NodeIdentity({ config, files, clock, log, bundle }),
+    mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, paths, bundle, clock, clusterId }),
+    hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
+    outputs: new TaskOutputs({ ...common, onKept: mark }),
+    cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
+    filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
+    users: new ServiceUsers({ config, files, path: paths.users, uid }),
+    images: new Map(),
+    created: new Map(),
+    restarts: new Map(),
+    sidecarNames: new Map(),
+  };
+}
+
+function createSavedState({ config, common }: Wiring, identity: NodeIdentity, revocations: Revocations): SavedState {
+  const { clock, facts, files, log, paths } = common;
+  const { bootId } = facts;
+  const drivers = new Set(listEngines(common.engines).map(({ driver }) => driver));
+  const isBarred = (): boolean => {
+    const own = identity.current();
+    return own !== undefined && revocations.check(own).revoked?.reissue === false;
+  };
+  const desired = new DesiredStateReader({ ...common, environment: config.cluster.environment, drivers, bootId, isBarred });
+  return new SavedState(desired, new OutageTimer({ clock, files, path: paths.outage, bootId }), log);
+}

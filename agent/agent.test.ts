@@ -535,10 +535,13 @@ test('a dead sidecar is restarted and its log continues; the next agent adopts i
 test('a deleted sidecar configuration is written again; a sidecar that ignores it gets a reload only every few seconds', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    let reloads = 0;
+    const reloads: (string | undefined)[] = [];
     const counting: Log = {
       ...silentLog,
-      debug: (fields) => void (reloads += (fields as { kind?: string }).kind === 'reload_sidecar' ? 1 : 0),
+      debug: (fields) => {
+        const { kind, key } = fields as { kind?: string; key?: string };
+        if (kind === 'reload_sidecar') reloads.push(key);
+      },
       child: () => counting,
     };
     bed.run('node-1', {}, () => counting);
@@ -549,11 +552,17 @@ test('a deleted sidecar configuration is written again; a sidecar that ignores i
     // Another change starts a pass.
     await bed.assign('api-0', { service: 'api' });
     await bed.clock.until(() => bed.host.files.read(file) !== undefined, 20_000, 'the file to be back');
-    assert.ok(reloads <= 1, `${reloads} reloads`);
+    assert.ok(reloads.length <= 1, `${reloads.length} reloads`);
+    reloads.length = 0;
     bed.host.deaf = { misses: 1_000, serves: new Map() };
+    // The agent notices it in its next full pass, whose time is random.
+    await bed.clock.until(() => reloads.length > 0, 40_000, 'the first reload');
     await bed.clock.advance(60_000);
-    assert.ok(reloads > 5 && reloads <= 21, `${reloads} reloads in a minute`);
-  }, 3));
+    for (const service of ['web', 'api']) {
+      const count = reloads.filter((key) => key === `mesh/${service}`).length;
+      assert.ok(count > 5 && count <= 21, `${count} reloads for ${service} in a minute`);
+    }
+  }));
 
 test('an instance becomes ready soon after its sidecar accepts calls for it', () =>
   withBed(async (bed) => {

@@ -1,5 +1,5 @@
 // Moves the callers of a mesh port to the next process, which listens on the same socket.
-// Guarantees: each caller is asked to reconnect in the way of its protocol, also one that was accepted just before the handover.
+// Guarantees: each caller is asked to reconnect as its protocol allows, also one that was accepted just before the handover.
 import { leaveWithin } from '#mesh-agent/http2/server.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 import { type InboundHttp, spreadMs } from './http.ts';

@@ -1,4 +1,4 @@
-// Tests what apply, diff and delete report about data that remains on a node.
+// Tests what apply, diff, delete and volume release report about data that remains on a node.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
@@ -39,7 +39,7 @@ test('diff shows where data remains after a scale-down or a volume change, and w
   assert.match(await notesOn({ run: other }), /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/);
   assert.match(
     await notesOn({}, { deployed: false }),
-    /its previous data is used again: db\/0 on n1; to start without it, delete these volumes first\n/,
+    /its previous data is used again: db\/0 on n1; to start without it, first run: photoncloud-ctl volume release SERVICE\/SLOT\n/,
   );
   assert.equal(await notesOn({ replicas: 2 }), '');
 });
@@ -51,7 +51,7 @@ test('diff shows an instance that would wait for data on a cordoned node', async
   assert.match(context.printed.out, /Blocked:\n.*services\/db: no_node: it waits for node n1, which has its data/);
 });
 
-test('delete shows what remains of a service or a volume', async () => {
+test('delete and volume release show where the data remains', async () => {
   const context = await cluster();
   assert.equal(await ctl(context, 'delete', 'service', 'db'), 0);
   assert.match(
@@ -59,27 +59,45 @@ test('delete shows what remains of a service or a volume', async () => {
     /^service\/db: its data is kept, and used if the service is applied again: db\/0 on n1; to start without it/,
   );
   context.printed.err = '';
-  assert.equal(await ctl(context, 'delete', 'volume', 'db/0'), 0);
+  assert.equal(await ctl(context, 'volume', 'release', 'db/0'), 0);
   assert.match(
     context.printed.err,
     /^volume\/db\/0: the files in db-data stay on n1; the next instance may start elsewhere, without them\n$/,
   );
 });
 
-test('delete shows that a volume which another service shares still binds the next instance', async () => {
+test('volume release shows that a volume which another service shares still binds the next instance', async () => {
   const context = await cluster();
   const shared = { service: 'backup', slot: '0', node_id: 'n1', sources: ['db-data'], created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'backup', '0'), shared);
-  await ctl(context, 'delete', 'volume', 'db/0');
+  await ctl(context, 'volume', 'release', 'db/0');
   assert.match(context.printed.err, /still starts there, because backup\/0 has data in the same volume\n$/);
-  await ctl(context, 'delete', 'volume', 'backup/0');
+  await ctl(context, 'volume', 'release', 'backup/0');
   assert.match(context.printed.err, /the next instance may start elsewhere, without them\n$/);
 });
 
-test('a node with data can be deleted only after its volumes', async () => {
+test('delete volume is refused with both commands for volumes, also with --force', async () => {
+  const context = await cluster();
+  const before = context.memory.revision;
+  for (const args of [
+    ['volume', 'db/0'],
+    ['volume/db/0', '--force'],
+    ['volumes', 'db-data'],
+  ])
+    await assert.rejects(ctl(context, 'delete', ...args), (error: PhotonError) => {
+      assert.match(error.explain(), /photoncloud-ctl volume release SERVICE\/SLOT.*photoncloud-ctl volume delete NAME/);
+      return error.exitCode === 2;
+    });
+  await assert.rejects(ctl(context, 'volume', 'release', 'db/0', 'db/1'), { code: 'not_found' });
+  assert.equal(context.memory.revision, before);
+  await ctl(context, 'volume', 'release', 'db/0');
+  assert.equal(context.printed.out, 'volume/db/0 released\n');
+});
+
+test('a node with data can be deleted only after its volumes are released', async () => {
   const context = await cluster();
   await assert.rejects(ctl(context, 'delete', 'node', 'n1'), /the node has the data of db\/0/);
-  await ctl(context, 'delete', 'volume', 'db/0');
+  await ctl(context, 'volume', 'release', 'db/0');
   assert.equal(await ctl(context, 'delete', 'node', 'n1'), 0);
 });
 

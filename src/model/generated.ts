@@ -2572,7 +2572,7 @@ export interface StoreHistory {
   }[];
 }
 /**
- * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator deletes the record, the slot starts without data on any node; the old data stays on its disk. If you copy the data to another node, write that node into the record.
+ * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. If you copy the data to another node, write that node into the record.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Volume".

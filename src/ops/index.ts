@@ -5,6 +5,7 @@
 export { applyDocuments, diffDocuments, putRecord } from './apply/apply.ts';
 export { readForEdit, writeEdit } from './apply/edit.ts';
 export { deleteRecords } from './records/delete.ts';
+export { releaseVolumes } from './records/release-volumes.ts';
 
 // Reading records
 export { followEvents, listEvents } from './events.ts';

@@ -6,9 +6,8 @@ import type { Written } from '#ops/records/written.ts';
 import { waitGone } from '#ops/wait/services.ts';
 import { type Action, splitKind, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { printResult } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
-import { exitCodeOf, printDeleteWarnings, printDone } from '#cli/output/written.ts';
+import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 
 /** Adds `delete`. */
 export function addDeleteCommand(program: Command, action: Action): void {
@@ -20,8 +19,7 @@ export function addDeleteCommand(program: Command, action: Action): void {
     .action(
       action(async (context, kind, ids, { force, wait }) => {
         const deleted = await deleteRecords(context, { ...splitKind(kind, ids), force });
-        printResult(context, deleted, () => printDone(context.terminal, deleted));
-        printDeleteWarnings(context.terminal, deleted);
+        printDeleted(context, deleted);
         return finishDeletion(context, deleted, wait);
       }),
     );

@@ -1,18 +1,20 @@
-// volume list|show|delete: where data is, how much, who uses it; and its deletion.
+// volume list|show|release|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
 import { deleteVolume } from '#ops/agents/volumes/delete.ts';
 import { listVolumes, showVolume, type VolumeEvent } from '#ops/agents/volumes/read.ts';
+import { releaseVolumes } from '#ops/records/release-volumes.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { follow, printResult } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
+import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 
 export function addVolumeCommands(program: Command, action: Action): void {
-  const volume = program.command('volume').description('show volumes with their size and services, and delete their data');
+  const volume = program.command('volume').description('show volumes with their size and services, release them, and delete their data');
   volume
     .command('list')
     .description('list the volumes of all nodes')
@@ -24,6 +26,16 @@ export function addVolumeCommands(program: Command, action: Action): void {
       action((context, name) =>
         print(context, showVolume(context, { name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
       ),
+    );
+  volume
+    .command('release <slots...>')
+    .description('let the next instance of each SERVICE/SLOT start on any node, without its data; the data stays')
+    .action(
+      action(async (context, slots) => {
+        const released = await releaseVolumes(context, { slots });
+        printDeleted(context, released);
+        return exitCodeOf(released);
+      }),
     );
   volume
     .command('delete <name>')

@@ -35,6 +35,12 @@ export function printWritten(context: Context, records: readonly Written[]): voi
   printWriteErrors(terminal, records);
 }
 
+/** Prints one line for each deleted record to stdout, and notes and errors to stderr. */
+export function printDeleted(context: Context, records: readonly Written[]): void {
+  printResult(context, records, () => printDone(context.terminal, records));
+  printDeleteWarnings(context.terminal, records);
+}
+
 /** Prints one line for each record that has its desired state. */
 export function printDone(terminal: Terminal, records: readonly Written[]): void {
   for (const one of records) if (!one.error) terminal.out(`${visible(describeWritten(one))}\n`);

@@ -56,6 +56,7 @@ export async function startSample(): Promise<Sample> {
     [keyOf('demo', 'node', 'rack:1')]: {},
     [keyOf('demo', 'policy', 'web-to-db')]: {},
     [keyOf('demo', 'job-run', 'backup', 'nightly')]: {},
+    [keyOf('demo', 'volume', 'web', '0')]: {},
     [keyOf('other', 'service', 'mail')]: {},
   });
   return {

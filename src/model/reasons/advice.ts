@@ -31,7 +31,7 @@ const unnamed: About = {
   service: 'SERVICE',
   edit: 'photoncloud-ctl edit KIND ID',
   instance: 'SERVICE/INSTANCE_ID',
-  release: 'photoncloud-ctl delete volume SERVICE/SLOT',
+  release: 'photoncloud-ctl volume release SERVICE/SLOT',
   run: 'SERVICE/RUN',
   output: 'its output: photoncloud-ctl logs INSTANCE',
   replace: 'apply a fixed revision',

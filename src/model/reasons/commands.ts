@@ -10,7 +10,7 @@ export function editCommand(kind: Kind, ...ids: string[]): string {
 
 /** Lets an instance leave the node that it is bound to; an instance without a slot was registered by hand. */
 export function releaseCommand({ instance_id: id, pinned, service, slot }: ServiceInstance): string {
-  return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : forgetCommand(`${service}/${slot}`);
+  return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : releaseVolumeCommand(`${service}/${slot}`);
 }
 
 /** Where an operator reads the output of an instance. One without a slot was started by another program. */
@@ -24,8 +24,8 @@ export function deleteCommand(instance: string): string {
 }
 
 /** Releases the data of slots, each as `SERVICE/SLOT`. */
-export function forgetCommand(...slots: string[]): string {
-  return `photoncloud-ctl delete volume ${slots.join(' ')}`;
+export function releaseVolumeCommand(...slots: string[]): string {
+  return `photoncloud-ctl volume release ${slots.join(' ')}`;
 }
 
 export function uncordonCommand(node: string): string {

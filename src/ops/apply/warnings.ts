@@ -9,7 +9,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, nextStep } from '#model/reasons/advice.ts';
-import { editCommand } from '#model/reasons/commands.ts';
+import { editCommand, releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { doublesWarning } from '#plan/cluster/nodes/disconnect.ts';
@@ -182,7 +182,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (had.length === 0 && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
-  if (!before) notes.push(`its previous data is used again: ${places}; to start without it, delete these volumes first`);
+  if (!before) notes.push(`its previous data is used again: ${places}; ${toStartWithout}`);
   const unused = had.filter((source) => !has.includes(source));
   if (unused.length > 0) notes.push(`$.run.volumes: the data in ${unused.join(', ')} is no longer used, but kept: ${places}`);
   else if (before && replicasOf(after) < replicasOf(before))
@@ -207,6 +207,9 @@ async function remarkShared(context: OpContext, changes: readonly Change[], serv
         );
     }
 }
+
+/** The advice after a list of `dataOf`. */
+export const toStartWithout = `to start without it, first run: ${releaseVolumeCommand('SERVICE/SLOT')}`;
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {

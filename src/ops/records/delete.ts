@@ -2,15 +2,14 @@
 // Guarantees: deletes a record only if it has not changed since the read.
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { Volume } from '#model/generated.ts';
 import { idFields } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
-import { dataOf } from '#ops/apply/warnings.ts';
+import { dataOf, toStartWithout } from '#ops/apply/warnings.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } from './kinds.ts';
 import { refuseNodeInUse } from './node-in-use.ts';
-import { entryOf, type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
+import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
 import type { Written } from './written.ts';
 
 /** The input of `deleteRecords`. */
@@ -24,10 +23,15 @@ export interface DeleteInput {
 
 /**
  * Deletes records of one kind; `notes` in the result name data that remains. Looks up all of them first, and deletes none if it throws:
- * `not_found`, `invalid_argument`, or `unsupported` for a record that the cluster needs.
+ * `not_found`, `invalid_argument`, or `unsupported` for a volume and for a record that the cluster needs.
  */
 export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
   const kind = kindOf(input.kind);
+  if (kind === 'volume')
+    throw new PhotonError('unsupported', 'there are two commands for volumes; nothing was deleted', {
+      where: 'delete volume',
+      next: 'To keep the data and let the next instance start on another node: photoncloud-ctl volume release SERVICE/SLOT. To destroy the data: photoncloud-ctl volume delete NAME',
+    });
   if (!isOperatorKind(kind) && force !== true) {
     throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`, {
       where: kind,
@@ -45,40 +49,15 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
     const found = await readOne(context, kind, ids);
     if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
     if (force !== true) await checkMayGo(context, kind, ids, found);
-    deletions.push([found, await whatStays(context, kind, ids, found, named)]);
+    deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
   }
   return Promise.all(deletions.map(([found, note]) => deleteFound(context, found, note)));
 }
 
-/** Describes data that remains after the deletion. `named`: all records to delete. */
-async function whatStays(
-  context: OpContext,
-  kind: Kind,
-  ids: readonly string[],
-  found: Found,
-  named: readonly string[][],
-): Promise<string | undefined> {
-  if (kind === 'service') {
-    const places = await dataOf(context, ids[0] ?? '');
-    return places && `its data is kept, and used if the service is applied again: ${places}; to start without it, delete these volumes`;
-  }
-  const volume = kind === 'volume' ? (entryOf(found)?.record as Volume | undefined) : undefined;
-  if (!volume) return undefined;
-  const sharing = await sharingWith(context, volume, new Set(named.map((other) => other.join('/'))));
-  const next =
-    sharing.length === 0
-      ? 'the next instance may start elsewhere, without them'
-      : `the next instance still starts there, because ${sharing.join(', ')} has data in the same volume`;
-  return `the files in ${volume.sources.join(', ')} stay on ${volume.node_id}; ${next}`;
-}
-
-/** Other data on the node in the same volumes, as `service/slot`, without those in `deleted`. */
-async function sharingWith(context: OpContext, { node_id: node, sources }: Volume, deleted: ReadonlySet<string>): Promise<string[]> {
-  const all = (await listKind(context, 'volume')).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
-  return all
-    .filter((other) => other.node_id === node && other.sources.some((source) => sources.includes(source)))
-    .map(({ service, slot }) => `${service}/${slot}`)
-    .filter((name) => !deleted.has(name));
+/** Describes the data that remains of a service; undefined if it has none. */
+async function describeData(context: OpContext, service: string): Promise<string | undefined> {
+  const places = await dataOf(context, service);
+  return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
 }
 
 /** Refuses to delete the cluster's meta record, or a node that still has instances or data. */

@@ -4,6 +4,7 @@ import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { clusterPrefix } from '#model/keys.ts';
+import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { OpContext } from '#ops/context.ts';
 import { leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
@@ -19,7 +20,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   if (left === 0 && data.length > 0)
     throw new PhotonError('unsupported', `the node has the data of ${data.join(', ')}, and the service would start without it`, {
       where: nameOf('node', [id]),
-      next: `Release the data: photoncloud-ctl delete volume ${data.join(' ')}; or use --force`,
+      next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
     });
   if (left === 0) return;
   const node = entryOf(found)?.record as Node | undefined;

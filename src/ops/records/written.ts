@@ -8,7 +8,7 @@ export interface Written {
   /** Its ids, separated by slashes; empty for the cluster's record. */
   id: string;
   key: string;
-  action: 'created' | 'updated' | 'unchanged' | 'deleted' | 'conflict' | 'failed';
+  action: 'created' | 'updated' | 'unchanged' | 'deleted' | 'released' | 'conflict' | 'failed';
   /** The mod_revision that has the desired state; absent after a deletion or an error. */
   mod_revision?: number;
   /** Only with `conflict` and `failed`. `where`: the place of the document. `next`: the operator's next step. */

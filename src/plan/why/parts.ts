@@ -15,7 +15,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapsho
 import { tiesOf } from '#plan/volumes/placement.ts';
 import type { About } from '#model/reasons/advice.ts';
 import type { ExplainedReason } from './explained-reason.ts';
-import { editCommand, forgetCommand, releaseCommand } from '#model/reasons/commands.ts';
+import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/reasons/commands.ts';
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
 export interface WhySubject {
@@ -144,7 +144,7 @@ export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceI
 /** The command that lets an instance leave its node, together with the services that share its data. */
 export function releaseOf(why: Why, instance: ServiceInstance): string {
   const ties = instance.pinned ? [] : tiesOf(why.context, assignmentOf(why, instance.service, instance.instance_id));
-  return ties.length > 0 ? forgetCommand(...ties) : releaseCommand(instance);
+  return ties.length > 0 ? releaseVolumeCommand(...ties) : releaseCommand(instance);
 }
 
 /** How to replace a faulty revision; `rollout undo` only if there is a revision to return to. */

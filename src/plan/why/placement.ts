@@ -6,7 +6,7 @@ import { lackText } from '#plan/cluster/placement/explain.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
-import { editCommand, forgetCommand } from '#model/reasons/commands.ts';
+import { editCommand, releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
 import { type NodeSearch, refusalsOf, remedyOf } from './remedy.ts';
 
@@ -68,7 +68,7 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
   // Other services still use the data there.
   if (shared.length > 0 && !isAbsent(why.context.nodes.get(node)))
     return { node, leave: `${without}, by another name of its volume: ${editCommand('service', service.name)}` };
-  return { node, leave: `${without}: ${forgetCommand(...new Set([volume, ...shared]))}` };
+  return { node, leave: `${without}: ${releaseVolumeCommand(...new Set([volume, ...shared]))}` };
 }
 
 /**

@@ -153,7 +153,7 @@ test('a service that waits for the node with its data names the node and how to 
   assert.equal(found.message, `it waits for node ${home}, which has its data: ${home} is cordoned`);
   assert.equal(
     found.advice,
-    `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data: photoncloud-ctl delete volume web/0`,
+    `let ${home} take new instances: photoncloud-ctl node uncordon ${home}; or start elsewhere without its data: photoncloud-ctl volume release web/0`,
   );
 });
 
@@ -676,7 +676,7 @@ test('advised commands name their record', () => {
     on.settle();
   };
   drain(cluster, node);
-  const remove = /photoncloud-ctl delete volume web\/0/;
+  const remove = /photoncloud-ctl volume release web\/0/;
   for (const answer of [ask(cluster, 'service', ['web']), ask(cluster, 'node', [node]), ask(cluster, 'instance', ['web', id])])
     assert.match(obstacle(answer, 'bound').advice, remove);
   cluster.delete(cluster.key('volume', 'web', '0'));
@@ -986,7 +986,7 @@ test('a service that shares a volume names the node with the data, and what rele
   ] as const)
     assert.equal(
       obstacle(ask(cluster, 'service', [name]), 'local_volume').advice,
-      `repair the node, or start elsewhere without its data: photoncloud-ctl delete volume ${ids}`,
+      `repair the node, or start elsewhere without its data: photoncloud-ctl volume release ${ids}`,
     );
 });
 

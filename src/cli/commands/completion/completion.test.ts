@@ -48,6 +48,7 @@ test('arguments are completed with the ids of records', async () => {
   assert.deepEqual(await offered('get instance w'), ['web/'], 'an id of two parts is completed one part at a time');
   assert.deepEqual(await offered('get instance web/web-1'), ['web/web-1-m2c7p4']);
   assert.deepEqual(await offered('job stop backup/'), ['backup/nightly']);
+  assert.deepEqual(await offered('volume release web/'), ['web/0']);
   assert.deepEqual(await offered('why '), ['instance/', 'node/', 'job-run/', 'backup', 'web']);
   assert.deepEqual(await offered('events --for instance/web/web-0'), ['instance/web/web-0-k3f9x2']);
   assert.deepEqual(await offered('--cluster other get service '), ['mail']);

@@ -38,6 +38,7 @@ const references: Readonly<Record<string, Reference>> = {
   job: only('job'),
   stack: only('stack'),
   run: only('job-run'),
+  slots: only('volume'),
   node: only('node'),
   machine: only('waiting-machine'),
   token: only('join-token'),

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 const sourceOf = (document: unknown) => ({ file: 'shop.yaml', text: JSON.stringify(document) });
@@ -22,4 +24,9 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.deleteRecords(context, { kind: 'cluster', ids: [] }), { code: 'unsupported' });
   assert.deepEqual(actions(await ops.deleteRecords(context, { kind: 'service', ids: ['web'] })), ['deleted']);
   await assert.rejects(ops.readForEdit(context, target), { code: 'not_found' });
+
+  const volume = { service: 'web', slot: '0', node_id: 'n1', sources: ['data'], created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'volume', 'web', '0'), volume);
+  assert.deepEqual(actions(await ops.releaseVolumes(context, { slots: ['web/0'] })), ['released']);
+  assert.equal((await context.store.get(keyOf('demo', 'volume', 'web', '0'))).kv, undefined);
 };

@@ -1,4 +1,4 @@
-// The context of every verb: the store, the cluster, and the output.
+// The context of every command: the store, the cluster, and the output.
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
 import type { WebSocket } from 'ws';
 import type { Clock, Store } from '#platform/ports.ts';
@@ -19,7 +19,7 @@ export interface Terminal {
   rows: number;
 }
 
-/** For verbs that work on the whole store instead of one cluster. */
+/** For commands that work on the whole store instead of one cluster. */
 export interface StoreContext {
   store: Store;
   endpoints: readonly string[];

@@ -1,6 +1,6 @@
-// Defines the command line of photoncloud-ctl: parses it, opens the store, and runs one verb.
+// Defines the command line of photoncloud-ctl: parses it, opens the store, and runs one command.
 // Guarantees: uses arguments, environment, stdin, terminal and signals only through Host, never ends the process, and closes the store
-// after the verb.
+// after the command.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from '@commander-js/extra-typings';
@@ -79,7 +79,7 @@ async function storeOpener(flags: GlobalFlags, terminal: Terminal, timeoutMs: nu
   };
 }
 
-/** A verb for the whole store may have no cluster id. */
+/** A command for the whole store may have no cluster id. */
 function connectionOf(settings: Settings, env: Environment): StoreOptions {
   const { cluster_id: clusterId, endpoints } = settings;
   const store = clusterId ?? new URL(endpoints[0] ?? '').host;
@@ -132,15 +132,15 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   return over(connectionOf(settings, env));
 }
 
-/** Wrappers that open the store for a verb, run it and close the store; `ran` gets the exit code. */
+/** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
   const action: Action =
-    (verb, storeOf) =>
+    (run, storeOf) =>
     async (...given) => {
       const command = given.at(-1) as Command;
       const context = await open(command.optsWithGlobals(), host, await storeOf?.(...given));
       try {
-        ran(await verb(context, ...given));
+        ran(await run(context, ...given));
       } catch (thrown) {
         throw await explainRefusal(thrown, context.connection, context.clusterId);
       } finally {
@@ -149,12 +149,12 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
       }
     };
   const storeAction: StoreAction =
-    (verb) =>
+    (run) =>
     async (...given) => {
       const command = given.at(-1) as Command;
       const context = await openStore(command.optsWithGlobals(), host);
       try {
-        ran(await verb(context, ...given));
+        ran(await run(context, ...given));
       } catch (thrown) {
         throw explainDenied(await explainRefusal(thrown, context.connection));
       } finally {
@@ -164,7 +164,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
   return { action, storeAction };
 }
 
-/** Defines the program with its verbs; `ran` gets the exit code. */
+/** Defines the program with its commands; `ran` gets the exit code. */
 function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const program = new Command('photoncloud-ctl')
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })

@@ -1,6 +1,5 @@
 // Generates docs/records.md from the schemas in this directory, and docs/metrics.md from the programs; with --check it only compares.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { isReportedKind } from '#model/keys.ts';
 import { abilitiesOf, driverFields, driverNames } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';
 import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
@@ -65,7 +64,7 @@ function section(kind: Kind): string {
     '',
     schema.description ?? '',
     '',
-    `Key: \`${keyRoot(info)}/{cluster_id}/${info.path}\`${isReportedKind(kind) ? ', for agents below `reports/{node_id}/`' : ''}. On the command line: ${names}. ${info.operator ? 'Operators write it.' : 'Programs write it.'}`,
+    `Key: \`${keyRoot(info)}/{cluster_id}/${kind === 'job-output' ? 'reports/{node_id}/' : ''}${info.path}\`${kind === 'event' ? ', for agents below `reports/{node_id}/`' : ''}. On the command line: ${names}. ${info.operator ? 'Operators write it.' : 'Programs write it.'}`,
     '',
     '| field | type | required | default | limits | meaning |',
     '|---|---|---|---|---|---|',

@@ -196,7 +196,7 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
   assert.equal(context.printed.out, 'other\n');
   await assert.rejects(ctl(context, 'job', 'logs', 'r', '--task', '5'), { code: 'invalid_argument' });
   await putAs(context, keyOf('demo', 'job-run', 'report', 'a'), { ...run, run_id: 'a' });
-  await putAs(context, keyOf('demo', 'job-output', 'report', 'a', '0'), { ...output, run_id: 'a', text: 'newest' });
+  await putAs(context, reportedKeyOf('demo', 'n1', 'job-output', 'report', 'a', '0'), { ...output, run_id: 'a', text: 'newest' });
   context.printed.out = '';
   for (const name of ['report', 'job/report']) await ctl(context, 'job', 'logs', name);
   assert.equal(context.printed.out, 'newest\nnewest\n');

@@ -54,7 +54,7 @@ export function prefixOf(clusterId: string, kind: Kind, ...ids: string[]): strin
   return `${prefixOfKind(clusterId, kind)}${path.join('/')}/`;
 }
 
-/** Kinds that agents write below their node's reports, at the same path as controllers elsewhere. */
+/** Kinds that agents write below their node's reports. Controllers write events at the same path below the cluster. */
 export type ReportedKind = 'event' | 'job-output';
 const reportedKinds: readonly Kind[] = ['event', 'job-output'] satisfies ReportedKind[];
 

@@ -71,7 +71,7 @@ export async function* followJobOutput(context: OpContext, query: OutputQuery): 
   const { clusterId } = context;
   const run = yield* findRun(context, query);
   const key = keyOf(clusterId, 'job-run', run.service, run.run_id);
-  const prefixes = reportedPrefixes(clusterId, 'job-output', [run.service, run.run_id]);
+  const prefixes = reportedPrefixes(clusterId, 'job-output');
   const seen = new Map<string, JobOutput>();
   yield* stream<OutputEvent | StoreEvent, void>(context.signal, (emit, signal) =>
     withMirror(context, [key, ...prefixes], emit, async (mirror) => {

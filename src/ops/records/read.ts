@@ -38,9 +38,9 @@ export async function listKind(context: OpContext, kind: Kind, ids: readonly str
   return kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []).filter((found) => kindOfFound(found) === kind);
 }
 
-/** Prefixes of the records of a kind that both controllers and agents write. */
+/** Prefixes of the records of a kind that agents write. Controllers write events too. */
 export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: readonly string[] = []): string[] {
-  return [prefixOf(clusterId, kind, ...ids), reportsPrefix(clusterId)];
+  return [...(kind === 'event' ? [prefixOf(clusterId, kind, ...ids)] : []), reportsPrefix(clusterId)];
 }
 
 async function listReported({ store, clusterId }: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {

@@ -38,23 +38,23 @@ const refusal = (where: string, words: RegExp) => (error: PhotonError) => {
 describe('a CA directory', () => {
   test('is written with private keys, and reads back the same', async () => {
     const dir = await saved();
-    assert.deepEqual((await readdir(dir)).sort(), ['issuing.crt', 'issuing.key', 'root.crt', 'root.key']);
-    for (const name of ['root.key', 'issuing.key']) assert.equal((await stat(join(dir, name))).mode & 0o777, 0o600, name);
+    assert.deepEqual((await readdir(dir)).sort(), ['issuing.crt', 'issuing.key', 'root.crt']);
+    assert.equal((await stat(join(dir, 'issuing.key'))).mode & 0o777, 0o600);
     assert.equal((await stat(dir)).mode & 0o777, 0o700);
     assert.equal(basename(dir), authorities.issuing.caId);
     const read = await loadGeneration(dir);
     assert.equal(read.clusterId, 'demo');
     assert.equal(fingerprintSha256(read.root.certPem), fingerprintSha256(authorities.root.certPem));
     assert.equal(read.issuing.caId, authorities.issuing.caId);
-    assert.ok(read.issuing.key.equals(authorities.issuing.key) && read.root.key?.equals(authorities.root.key));
+    assert.ok(read.issuing.key.equals(authorities.issuing.key));
   });
 
   test('is never overwritten', async () => {
     const dir = await saved();
     await rm(join(dir, 'root.crt'));
     await assert.rejects(saveAuthorities(dirname(dir), authorities), { code: 'already_exists' });
-    assert.deepEqual((await readdir(dir)).sort(), ['issuing.crt', 'issuing.key', 'root.key']);
-    const rootOut = join(dir, 'root.key');
+    assert.deepEqual((await readdir(dir)).sort(), ['issuing.crt', 'issuing.key']);
+    const rootOut = join(dir, 'issuing.key');
     await assert.rejects(saveAuthorities(dirname(dir), others, { rootOut }), { code: 'already_exists', where: rootOut });
     assert.deepEqual(await readdir(dirname(dir)), [basename(dir)], 'an incomplete generation is removed');
   });
@@ -71,13 +71,14 @@ describe('a CA directory', () => {
   });
 
   test('has encrypted keys if a passphrase is given, and needs it to read them', async () => {
-    const dir = await saved({ passphrase: 'correct horse' });
-    for (const name of ['root.key', 'issuing.key']) assert.match(await readFile(join(dir, name), 'utf8'), /BEGIN ENCRYPTED PRIVATE KEY/);
+    const rootOut = join(await temporary(), 'offline.key');
+    const dir = await saved({ passphrase: 'correct horse', rootOut });
+    for (const file of [rootOut, join(dir, 'issuing.key')]) assert.match(await readFile(file, 'utf8'), /BEGIN ENCRYPTED PRIVATE KEY/);
     assert.ok((await loadGeneration(dir, 'correct horse')).issuing.key.equals(authorities.issuing.key));
     await assert.rejects(loadGeneration(dir), refusal('issuing.key', /encrypted, and no passphrase was given.*systemd credential/));
     await assert.rejects(loadGeneration(dir, 'battery staple'), refusal('issuing.key', /does not decrypt/));
     const plain = await saved();
-    assert.ok((await loadGeneration(plain, 'correct horse')).root.key, 'an unencrypted key needs no passphrase');
+    assert.ok((await loadGeneration(plain, 'correct horse')).issuing.key, 'an unencrypted key needs no passphrase');
   });
 
   test('contains several generations of one cluster, oldest first', async () => {
@@ -110,7 +111,6 @@ describe('a CA directory', () => {
 
   const faults: [name: string, where: string, words: RegExp, how: (dir: string) => Promise<void>][] = [
     ['a key that the group may read', 'issuing.key', /mode is 0640.*0600.*chmod 600/, (dir) => chmod(join(dir, 'issuing.key'), 0o640)],
-    ['a root key that the world may read', 'root.key', /mode is 0604.*0600/, (dir) => chmod(join(dir, 'root.key'), 0o604)],
     ['no certificate', 'root.crt', /ENOENT/, (dir) => rm(join(dir, 'root.crt'))],
     ['no key', 'issuing.key', /ENOENT/, (dir) => rm(join(dir, 'issuing.key'))],
     ['an empty certificate', 'issuing.crt', /no certificate/, (dir) => writeFile(join(dir, 'issuing.crt'), '')],
@@ -118,7 +118,7 @@ describe('a CA directory', () => {
       'a key where a certificate should be',
       'root.crt',
       /PRIVATE KEY/,
-      async (dir) => writeFile(join(dir, 'root.crt'), await readFile(join(dir, 'root.key'))),
+      async (dir) => writeFile(join(dir, 'root.crt'), await readFile(join(dir, 'issuing.key'))),
     ],
     [
       'a certificate where a key should be',

@@ -1,8 +1,8 @@
 // The cluster's authorities: a root, which agents pin, and below it an issuing CA, which signs. Both are created together as one
 // generation, in a subdirectory named after the issuing CA's id.
 // Guarantees: a generation is written atomically, with key mode 0600, and never overwritten; it is refused if other users can read a key, a
-// key does not match its certificate, or the root did not issue the CA. `root.key` may be kept elsewhere, as only a new issuing CA needs
-// it.
+// key does not match its certificate, or the root did not issue the CA. The key of the root is never in the directory: no program
+// needs it.
 import type { KeyObject } from 'node:crypto';
 import { X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
@@ -28,7 +28,6 @@ export interface Authorities {
 /** File names of a generation. */
 export const authorityFiles = {
   rootCert: 'root.crt',
-  rootKey: 'root.key',
   issuingCert: 'issuing.crt',
   issuingKey: 'issuing.key',
 } as const;
@@ -40,11 +39,11 @@ export function createAuthorities({ clusterId, now }: { clusterId: string; now: 
   return { clusterId, root, issuing };
 }
 
-/** How to protect the keys of a generation. By default they are unencrypted and in its directory. */
+/** How to protect the keys of a generation. By default they are unencrypted. */
 export interface SaveOptions {
   /** Encrypts the keys. */
   passphrase?: string | undefined;
-  /** Another file for the root's key. */
+  /** The file for the root's key; absent: that key is not saved. */
   rootOut?: string | undefined;
 }
 
@@ -67,7 +66,7 @@ export async function saveAuthorities(
     await writeNew(join(temporary, authorityFiles.rootCert), root.certPem, 0o644);
     await writeNew(join(temporary, authorityFiles.issuingCert), issuing.certPem, 0o644);
     await writeNew(join(temporary, authorityFiles.issuingKey), writePrivateKey(issuing.key, passphrase), 0o600);
-    if (root.key) await writeNew(rootOut ?? join(temporary, authorityFiles.rootKey), writePrivateKey(root.key, passphrase), 0o600);
+    if (root.key && rootOut !== undefined) await writeNew(rootOut, writePrivateKey(root.key, passphrase), 0o600);
     await matchOwner(temporary, caDir);
     await rename(temporary, dir);
   } catch (thrown) {
@@ -142,9 +141,7 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
   if (clusterId === undefined || clusterId !== clusterOf(issuing.certificate))
     throw refused(issuingFile, 'root and issuing CA must name the same cluster as their organization');
   const key = await loadKey(join(dir, authorityFiles.issuingKey), issuing.certificate, passphrase);
-  const rootKeyFile = join(dir, authorityFiles.rootKey);
-  const rootKey = (await stat(rootKeyFile).catch(() => undefined)) ? await loadKey(rootKeyFile, root.certificate, passphrase) : undefined;
-  return { clusterId, root: { ...root, ...(rootKey && { key: rootKey }) }, issuing: { ...issuing, key } };
+  return { clusterId, root, issuing: { ...issuing, key } };
 }
 
 /** Reads a file that only its owner may read. Otherwise throws `invalid_config`. */

@@ -72,7 +72,6 @@ function serviceNames(context: PlanContext): string[] {
     tables.assignments,
     tables.revisions,
     tables.jobRuns,
-    tables.jobOutputs,
     context.invalid.services,
     context.invalid.partsOf,
   ]) {

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { JobRun, Service } from '#model/generated.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
+import { reportedKeyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { hasEnded } from './run.ts';
-import { ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
+import { clusterId, ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
 import { scheduledRunId } from './schedule.ts';
 
 function jobOf(more: Partial<Service> = {}): Service {
@@ -234,26 +235,25 @@ test('ended runs beyond the configured number are deleted with their output', ()
   const cluster = clusterWith(jobOf({ job: { keep: 2 } }));
   for (let at = 1; at <= 4; at++) {
     ask(cluster, `run-${at}`);
-    cluster.put(
-      'job-output',
-      {
-        service: 'report',
-        run_id: `run-${at}`,
-        task: '0',
-        node_id: 'n1',
-        instance_id: 'i',
-        text: 'x',
-        written_at: timestamp(cluster.nowMs),
-      },
-      'report',
-      `run-${at}`,
-      '0',
-    );
+    const output = {
+      service: 'report',
+      run_id: `run-${at}`,
+      task: '0',
+      node_id: 'n1',
+      instance_id: 'i',
+      text: 'x',
+      written_at: timestamp(cluster.nowMs),
+    };
+    cluster.putText(reportedKeyOf(clusterId, 'n1', 'job-output', 'report', `run-${at}`, '0'), JSON.stringify(output));
     untilEnded(cluster, `run-${at}`);
   }
   cluster.settle();
   assert.deepEqual([...(cluster.tables.jobRuns.get('report')?.keys() ?? [])], ['run-3', 'run-4']);
-  assert.equal(cluster.tables.jobOutputs.get('report')?.size, 2);
+  cluster.copyReports();
+  assert.deepEqual(
+    [...(cluster.tables.reports.get('n1')?.outputs.values() ?? [])].map(({ runId }) => runId),
+    ['run-3', 'run-4'],
+  );
 });
 
 test('a task continues if its instance record is deleted by hand; without the assignment too, the attempt fails', () => {

@@ -1,5 +1,5 @@
 // Plans all runs of a job: run.ts plans a single run, schedule.ts when a run starts by schedule.
-// Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay, with their output; a broken run
+// Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
 import { jobOf } from '#model/defaults.ts';
 import { revisionOf } from '#model/digest.ts';
@@ -15,9 +15,6 @@ import { advanceRun, hasEnded } from './run.ts';
 import { planSchedule } from './schedule.ts';
 import type { JobPass } from './step.ts';
 import type { ServiceReport } from '#plan/cluster/status.ts';
-
-/** Maximum number of records that one transaction deletes. */
-const mostAtOnce = 100;
 
 export function planJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
@@ -88,34 +85,21 @@ function endOthers({ context, parts, owned, service }: JobPass): void {
   deleteEnded(context, parts, (view) => left(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment));
 }
 
-/** Deletes the oldest ended runs, and output without a run. */
+/** Deletes the oldest ended runs. Their output is then deleted with the other obsolete reports. */
 function prune(context: PlanContext, service: Service, runs: readonly Entry<JobRun>[]): void {
   const ended = runs.filter(({ record }) => hasEnded(record));
   const spare = ended.slice(0, Math.max(0, ended.length - jobOf(service).keep));
   for (const run of spare) forgetRun(context, run, 'only the newest runs are kept (job.keep)');
-  for (const [runId, keys] of outputsOf(context, service.name)) {
-    if (context.snapshot.tables.jobRuns.get(service.name)?.has(runId) || isOfBrokenRun(context, service.name, runId)) continue;
-    for (let at = 0; at < keys.length; at += mostAtOnce)
-      planAction(context, 'job_forget', keys[at]?.key ?? '', 'its run is deleted', keys.slice(at, at + mostAtOnce));
-  }
 }
 
-function outputsOf(context: PlanContext, name: string): Map<string, { key: string; expect: number }[]> {
-  const outputs = [...(context.snapshot.tables.jobOutputs.get(name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));
-  const byRun = Map.groupBy(outputs, ({ runId }) => runId);
-  return new Map([...byRun].map(([runId, some]) => [runId, some.map(({ key, modRevision }) => ({ key, expect: modRevision }))]));
-}
-
-/** Deletes a run with its output. Output beyond the limit of a transaction is deleted later, as output without a run. */
 function forgetRun(context: PlanContext, run: Entry<JobRun>, reason: string): void {
-  const outputs = outputsOf(context, run.record.service).get(run.record.run_id) ?? [];
-  planAction(context, 'job_forget', run.key, reason, [remove(run), ...outputs.slice(0, mostAtOnce)]);
+  planAction(context, 'job_forget', run.key, reason, [remove(run)]);
 }
 
 /** Whether a service that was a job still has runs. */
 export function hasRuns(context: PlanContext, name: string): boolean {
-  const { instances, jobOutputs, jobRuns } = context.snapshot.tables;
-  if (jobRuns.has(name) || jobOutputs.has(name)) return true;
+  const { instances, jobRuns } = context.snapshot.tables;
+  if (jobRuns.has(name)) return true;
   for (const { record } of instances.get(name)?.values() ?? []) if (record.job) return true;
   return false;
 }
@@ -154,13 +138,7 @@ export function endRuns(context: PlanContext, name: string): void {
   }
 }
 
-/** Deletes all runs of a job, ended or not, and their output. */
+/** Deletes all runs of a job, ended or not. */
 export function forgetRuns(context: PlanContext, name: string, reason: string): void {
-  const { jobRuns } = context.snapshot.tables;
   for (const run of runsOf(context, name)) forgetRun(context, run, reason);
-  for (const [runId, keys] of outputsOf(context, name)) {
-    const rest = jobRuns.get(name)?.has(runId) ? keys.slice(mostAtOnce) : keys;
-    for (let at = 0; at < rest.length; at += mostAtOnce)
-      planAction(context, 'job_forget', rest[at]?.key ?? '', reason, rest.slice(at, at + mostAtOnce));
-  }
 }

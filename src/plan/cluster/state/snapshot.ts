@@ -25,8 +25,6 @@ export interface ClusterTables {
   readonly revisions: Map<string, Map<string, Entry<t.ServiceRevision>>>;
   /** job → run. */
   readonly jobRuns: Map<string, Map<string, Entry<t.JobRun>>>;
-  /** job → key of a task's output. The planner does not need the output itself. */
-  readonly jobOutputs: Map<string, Map<string, JobOutputPlace>>;
   /** service → binding of its certificates. */
   readonly bindings: Map<string, Entry<t.CertificateBinding>>;
   /** service → node. */
@@ -59,7 +57,7 @@ export interface NodeReports {
   /** By key. */
   readonly instances: Map<string, InstanceReportPlace>;
   /** By key. */
-  readonly outputs: Map<string, JobOutputPlace & { service: string }>;
+  readonly outputs: Map<string, JobOutputPlace>;
 }
 
 export interface InstanceReportPlace {
@@ -70,7 +68,8 @@ export interface InstanceReportPlace {
   record: t.InstanceReport | undefined;
 }
 
-export interface JobOutputPlace {
+interface JobOutputPlace {
+  service: string;
   key: string;
   runId: string;
   modRevision: number;
@@ -151,7 +150,6 @@ export function emptyTables(clusterId: string): ClusterTables {
     ingress: new Map(),
     revisions: new Map(),
     jobRuns: new Map(),
-    jobOutputs: new Map(),
     bindings: new Map(),
     issued: new Map(),
     nodeBindings: new Map(),
@@ -228,11 +226,6 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'job-run':
       nest(tables.jobRuns, parsed.entry.record.service, parsed.entry.record.run_id, parsed.entry);
       return;
-    case 'job-output': {
-      const { key, modRevision, record } = parsed.entry;
-      nest(tables.jobOutputs, record.service, key, { key, runId: record.run_id, modRevision });
-      return;
-    }
     case 'service-certificate':
       tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
       return;
@@ -318,7 +311,6 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'ca') tables.authorities = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
   else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');
-  else if (kind === 'job-output') unnest(tables.jobOutputs, service, key);
   else if (kind === 'revision') unnest(tables.revisions, service, ids['revision'] ?? '');
   else if (kind === 'volume') unnest(tables.volumes, service, ids['slot'] ?? '');
   else if (kind === 'service-address') tables.addresses.delete(ids['address'] ?? '');

@@ -268,7 +268,7 @@ test('a service with an invalid record keeps its instances, also after a restart
   await bed.close();
 });
 
-test('with a newer format, a controller gives up the lead and writes nothing until the format returns', async () => {
+test('with a newer format, a controller releases the lead and writes nothing until the format returns', async () => {
   for (const more of [{}, { environment: 'invented later' }]) {
     const bed = new Bed();
     await bed.meta({ uid: 'aaaaaaaa' });

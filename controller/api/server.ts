@@ -139,8 +139,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     address: listener.address,
     noteTrust: (refusal) => {
-      const named = refusal?.code === 'newer_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal;
-      distrust = named && explainReason(named);
+      distrust = refusal && explainDistrust(refusal);
       presence.tell();
     },
     close: async () => {
@@ -157,6 +156,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       known.close();
     },
   };
+}
+
+/** Other programs show this reason, so it can't speak of "this program". */
+function explainDistrust(refusal: StoreRefusal): Controller['distrust'] {
+  return explainReason(refusal.code === 'newer_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal);
 }
 
 interface Answer {

@@ -35,7 +35,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
   const endpoints = (): readonly string[] => tls.secured(cluster.endpoints);
   const options = { ...storeOptions(endpoints(), cluster, tls), ...(identity && { identity }) };
   return {
-    // The controller's own record tells the operator that it is frozen.
+    // The controller's own record reports that it is frozen.
     store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, prefixOf(clusterId, 'controller')),
     endpoints,
     users: new EtcdUserSync({ access: openStoreAccess(clusterId, options), clock: systemClock, log }),

@@ -19,6 +19,9 @@ import {
   nodesActive,
   nodesOf,
   policyOf,
+  putByHand,
+  readRecord,
+  readStore,
   readyInstances,
   serviceOf,
   steadyCalls,
@@ -134,4 +137,23 @@ test('no call fails when the embedded store restarts', () =>
     await apply(cluster, serviceOf('later', {}, demo()));
     await readyInstances(cluster, 'later', 1);
     assert.equal(sidecar(), current, 'an agent that finds the same program keeps its sidecar');
+  }));
+
+test('no call fails while the cluster has a newer format: all programs say so, and continue when the format returns', () =>
+  failsNothing(async () => {
+    const meta = await readRecord(cluster, 'meta');
+    await putByHand(cluster, 'meta', { ...meta, format: 99 });
+    for (const { healthUrl } of [...cluster.controllers, ...cluster.agents])
+      await eventually(cluster, `${healthUrl} to freeze`, async () =>
+        /has format 99/.test(await (await fetch(`${healthUrl}/readyz`)).text()),
+      );
+    const sidecarLog = join(first(cluster.agents).dataDir, 'processes/mesh-agent.log');
+    await eventually(cluster, 'the sidecar to freeze', () => readFileSync(sidecarLog, 'utf8').includes('has format 99'));
+    await eventually(cluster, 'no controller to lead', async () => (await readStore(cluster, 'controller/leader')).records.size === 0);
+    await eventually(cluster, 'a controller to report it', async () =>
+      [...(await readStore(cluster, 'controllers/')).records.values()].some((text) => /the controller on \S+ supports only/.test(text)),
+    );
+    await putByHand(cluster, 'meta', { ...meta });
+    await apply(cluster, serviceOf('thawed', {}, demo()));
+    await readyInstances(cluster, 'thawed', 1);
   }));

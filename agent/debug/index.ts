@@ -5,6 +5,7 @@ import { reportDebug, type SignerOptions } from '#api/signer-client.ts';
 import type { Log } from '#platform/ports.ts';
 import { DebugSessions } from './sessions.ts';
 
+/** What terminals need from the agent. */
 export interface DebugParts {
   /** Controllers, which write the audit. */
   asking: SignerOptions;

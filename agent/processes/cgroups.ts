@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/errors.ts';
 
+/** Of a process together with its descendants; absent: no limit. */
 export interface Limits {
   cpuMillicores?: number;
   memoryBytes?: number;
@@ -44,6 +45,7 @@ export function spawnIn(
   return child;
 }
 
+/** The control groups that limit this agent's processes. */
 export class Cgroups {
   readonly #layout: Layout | undefined;
 

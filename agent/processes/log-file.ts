@@ -45,6 +45,7 @@ interface Chunk {
   at: number;
 }
 
+/** The log files of detached processes, by the name of the process. */
 export class LogFiles {
   readonly #dir: string;
   readonly #clock: Clock;

@@ -5,6 +5,7 @@ import { servicesWithoutUser, uidsAfter } from '#plan/node/process-users.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { AgentConfig } from '#agent/config.ts';
 
+/** `path`: the state file with the uid of each service. */
 export interface ServiceUsersOptions {
   config: Pick<AgentConfig, 'node' | 'process'>;
   files: Pick<StateFiles, 'readAs' | 'write'>;
@@ -13,6 +14,7 @@ export interface ServiceUsersOptions {
   uid: number;
 }
 
+/** Chooses and remembers the uid of each service. */
 export class ServiceUsers {
   readonly #options: ServiceUsersOptions;
   #uids: ReadonlyMap<string, number> | undefined;

@@ -48,6 +48,7 @@ import {
   startedAtMs,
 } from '#platform/system/procfs.ts';
 
+/** Where the starter keeps the state and the logs of its processes. */
 export interface ProcessStarterOptions {
   /** State and log files are in `{dataDir}/processes`. */
   dataDir: string;
@@ -104,6 +105,7 @@ const forgottenGraceMs = 5_000;
 const signalled = 128;
 const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
+/** The starter of a real machine. */
 export interface LocalStarter extends ProcessStarter {
   /**
    * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would keep their ports.
@@ -114,6 +116,7 @@ export interface LocalStarter extends ProcessStarter {
   attach(spec: ProcessSpec): Promise<AttachedProcess>;
 }
 
+/** A process whose input and output the agent passes on. */
 export interface AttachedProcess {
   child: ChildProcessWithoutNullStreams;
   /** Exit code. */
@@ -122,6 +125,7 @@ export interface AttachedProcess {
   end: () => Promise<void>;
 }
 
+/** The starter also finds the processes that previous agents have started with this `dataDir`. */
 export function createProcessStarter(options: ProcessStarterOptions): LocalStarter {
   return new Starter(options);
 }

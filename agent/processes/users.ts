@@ -4,6 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
+/** A user and a group of this machine, as numbers. */
 export interface UserIds {
   uid: number;
   gid: number;

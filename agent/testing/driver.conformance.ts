@@ -8,6 +8,7 @@ import type { PhotonError } from '#model/errors.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';
 
+/** What the suite needs from the test of an engine. */
 export interface EngineUnderTest {
   /** The engine of a node. A second call with the same id returns another agent's view of the same machine. */
   engine(nodeId: string): Engine;
@@ -29,6 +30,7 @@ export interface EngineUnderTest {
   image?: string;
 }
 
+/** What the suite needs from the test of a real driver. */
 export interface DriverUnderTest extends EngineUnderTest {
   /** The whole driver of `node-1`. */
   driver(): Driver;

@@ -8,11 +8,13 @@ import { usageOfMachine } from '#plan/usage/files.ts';
 import type { DiskSpace, Usage } from '#plan/usage/usage.ts';
 import { listKernelDirectory as list, readKernelFile as read } from './kernel-files.ts';
 
+/** A unit, and the driver that measures it. */
 export interface RunningUnit {
   driver: DriverName;
   unit: Unit;
 }
 
+/** Reads counters once. `UsageMeter` computes rates from them. */
 export interface Measure {
   /** In the order of the units. */
   units(units: readonly RunningUnit[]): Promise<Usage[]>;

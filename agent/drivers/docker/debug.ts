@@ -15,6 +15,7 @@ import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { Clock, ContainerEngine, Log, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
+/** The node, and the engine that runs its apps. */
 export interface DebugContainersOptions {
   clusterId: string;
   nodeId: string;
@@ -31,6 +32,7 @@ export interface DebugContainersOptions {
 const answerMs = 120_000;
 const againMs = 10_000;
 
+/** Starts containers in the namespaces of an app's container. A start throws `policy_refused`, `image_missing` or engine_*. */
 export class DebugContainers {
   readonly #options: DebugContainersOptions;
   readonly #docker: Docker;

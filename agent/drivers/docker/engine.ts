@@ -28,6 +28,7 @@ import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
 import { isRootUser } from '#plan/shared/unit.ts';
 
+/** How to reach Docker, and which of its containers belong to this node. */
 export interface DockerOptions {
   /** Default: DOCKER_HOST, or Docker's default socket. */
   socketPath?: string;

@@ -14,6 +14,7 @@ import { checkPrivateFile, readEnvFile } from '#agent/drivers/env-file.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 
+/** The node, and what starts its processes. */
 export interface ProcessEngineOptions {
   clusterId: string;
   nodeId: string;

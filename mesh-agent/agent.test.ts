@@ -696,6 +696,24 @@ describe('configuration', () => {
     await new Promise((resolve) => probe.close(resolve));
   });
 
+  it('an instance that returns while its port still closes is served at that port again', async () => {
+    const [app] = await startCredit(['credit-0']);
+    assert.ok(app);
+    const agent = await mesh.start();
+    const slow = Promise.withResolvers<() => void>();
+    app.server.removeAllListeners('request');
+    app.server.on('request', (_req, res) => slow.resolve(() => res.end('last')));
+    const answer = get();
+    const finish = await slow.promise;
+    for (const instances of [[], [{ id: 'credit-0', app: app.port, mesh: app.mesh }]]) {
+      await mesh.place({ name: 'creditservice', instances });
+      await agent.reload();
+    }
+    assert.deepEqual(agent.problemsOf('creditservice'), []);
+    finish();
+    assert.equal(await answer, 'last');
+  });
+
   it('a port in use is reported, and used later when it is free', async () => {
     const squatter = createServer();
     await new Promise<void>((resolve) => squatter.listen(control, '127.0.0.1', resolve));

@@ -386,10 +386,10 @@ export class MeshService {
       };
     for (const one of instances) {
       const address = formatAddress(one.bind);
-      await this.#inbound
-        .get(inboundName(one))
-        ?.update(one)
-        .catch(failed(`inbound ${inboundName(one)} ${address}`, { address, isInbound: true }));
+      const key = `inbound ${inboundName(one)} ${address}`;
+      // A port that still closes would listen again, and block its successor.
+      const inbound = this.#listeners.has(key) ? this.#inbound.get(inboundName(one)) : undefined;
+      await inbound?.update(one).catch(failed(key, { address, isInbound: true }));
     }
     for (const [key, place] of desired) {
       if (this.#listeners.has(key) || this.#closed || this.#isLeaving) continue;

@@ -12,7 +12,7 @@ import { keyOf, parseKey } from '#model/keys.ts';
 import { type ClockSeen, clockSeen } from '#plan/cluster/nodes/clock-skew.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/cluster/placement/ports.ts';
-import { Recalling } from '#plan/cluster/state/last-known.ts';
+import { LastKnownRecords } from '#plan/cluster/state/last-known.ts';
 import {
   type ClusterMemory,
   type ClusterSnapshot,
@@ -38,7 +38,7 @@ export class ClusterView {
   readonly #ingressBehindSinceMs = new Map<string, number>();
   readonly #heartbeats = new Map<string, string>();
   readonly #clocks = new Map<string, ClockSeen>();
-  readonly #recall = new Recalling();
+  readonly #recall = new LastKnownRecords();
   /** Nodes whose reports may differ from the records. */
   readonly #reporters = new Set<string>();
   /** Own writes that the watch has not reported yet: key → mod_revision. */

@@ -16,7 +16,7 @@ import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import { serveAdmin } from './admin.ts';
 import { defaultLimits } from './io/limits.ts';
-import { Succession } from './processes/handover.ts';
+import { Handover } from './processes/handover.ts';
 import { clusterId, Mesh, MeshClock } from './testing/fixture.ts';
 
 let clock: MeshClock;
@@ -765,7 +765,7 @@ describe('configuration', () => {
     await startCredit(['credit-0']);
     const agent = await mesh.start();
     const path = join(mesh.dir, 'admin.sock');
-    const admin = await serveAdmin(path, new Succession(agent, clock));
+    const admin = await serveAdmin(path, new Handover(agent, clock));
     mesh.onClose(() => admin.close());
     const ask = (method: string, target: string): Promise<{ status: number; body: unknown }> =>
       new Promise((resolve, reject) => {
@@ -790,6 +790,6 @@ describe('configuration', () => {
     assert.equal((await ask('GET', '/connections?service=creditservice&instance=nosuch')).status, 404);
     assert.equal((await ask('POST', '/reload')).status, 200);
     assert.equal((await ask('GET', '/nosuch')).status, 404);
-    await assert.rejects(serveAdmin(path, new Succession(agent, clock)), /another process serves/);
+    await assert.rejects(serveAdmin(path, new Handover(agent, clock)), /another process serves/);
   });
 });

@@ -19,7 +19,7 @@ import { Discovery } from './discovery/discovery.ts';
 import { readIdentity } from './config/identity.ts';
 import { Clients } from './io/clients.ts';
 import type { Limits } from './io/limits.ts';
-import { listeningAt, takePathsBack } from './io/listen.ts';
+import { listeningAt, reclaimPaths } from './io/listen.ts';
 import type { MeshMetrics } from './telemetry/metrics.ts';
 import { RecentCalls } from './telemetry/recent-calls.ts';
 import { MeshService } from './service.ts';
@@ -226,7 +226,7 @@ export class MeshAgent implements Serving {
   async hold(isHeld: boolean): Promise<void> {
     this.#isHeld = isHeld;
     if (isHeld) return this.#reloading.catch(() => undefined);
-    await takePathsBack();
+    await reclaimPaths();
     await this.#reloadQuietly();
   }
 

@@ -26,7 +26,7 @@ import { defaultLimits } from './io/limits.ts';
 import { listenAt, type Listening, takeOverFrom, workerVariable } from './io/listen.ts';
 import type { NamesConfig } from './names/names.ts';
 import { createMeshMetrics } from './telemetry/metrics.ts';
-import { listeningBefore, type Serving, Succession, takesOver } from './processes/handover.ts';
+import { listeningBefore, type Serving, Handover, takesOver } from './processes/handover.ts';
 import { serveParent, Workers } from './processes/workers.ts';
 
 const usage = `Usage: photoncloud-mesh-agent --config FILE|DIR [options]
@@ -180,7 +180,7 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   const log = createLog({ name: 'mesh-agent', level: settings.logLevel, format: settings.logFormat });
   if (process.env[workerVariable] !== undefined) return serveAsWorker(settings, signal, log);
   const { serving, registry } = settings.workers > 1 ? createWorkers(settings, log) : createAgent(settings, log);
-  const succession = new Succession(serving, systemClock);
+  const succession = new Handover(serving, systemClock);
   takeOverFrom(listeningBefore);
   const show = (): Promise<StatusServers> => serveStatus(settings, succession, { registry, log, unready: () => serving.unready() });
   // First, as an address or socket in use must be found before any connection is accepted.
@@ -197,7 +197,7 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
 }
 
 /** Throws PhotonError if the previous process knows more, as the store is unreachable: then that one continues. */
-async function takeOver(serving: Serving, succession: Succession, show: () => Promise<StatusServers>): Promise<StatusServers> {
+async function takeOver(serving: Serving, succession: Handover, show: () => Promise<StatusServers>): Promise<StatusServers> {
   if (!(await serving.hasBegun())) throw new PhotonError('store_unreachable', 'policies are not loaded from the store yet');
   const status = await show();
   await succession.takeOver();
@@ -214,7 +214,7 @@ async function leave(serving: Serving, status: StatusServers, withinMs: number, 
 }
 
 /** The node's agent reads the new title, and starts another sidecar. */
-function isReplaced(succession: Succession): Promise<boolean> {
+function isReplaced(succession: Handover): Promise<boolean> {
   process.title = leaving;
   return succession.isReplacedSoon(agentMs);
 }
@@ -262,7 +262,7 @@ interface StatusServers {
 /** Serves the admin socket, health and metrics. */
 async function serveStatus(
   settings: Settings,
-  succession: Succession,
+  succession: Handover,
   rest: Pick<ServeOptions, 'registry' | 'log' | 'unready'>,
 ): Promise<StatusServers> {
   const { admin: path, healthListen: listen } = settings;

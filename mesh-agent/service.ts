@@ -8,7 +8,7 @@ import { trafficOf } from '#model/defaults.ts';
 import { calledName } from '#model/address.ts';
 import { asPhotonError } from '#model/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import type { ConnectionView, PairView, WayView } from '#model/sidecar-view.ts';
+import type { ConnectionView, PairView, CallPathView } from '#model/sidecar-view.ts';
 import { admits, type Caller, describeRule, type ModeSettings, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { accessOf, describeAccess } from '#plan/security/access-policy.ts';
 import { anyService, namedSources } from '#plan/security/policy-order.ts';
@@ -161,7 +161,7 @@ export class MeshService {
     ];
   }
 
-  ways(target: string): WayView[] {
+  ways(target: string): CallPathView[] {
     return this.#calls.ways(target);
   }
 

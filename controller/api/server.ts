@@ -42,7 +42,7 @@ import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
 import { AgentRelay } from './relay.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
-import { sweepNowAndThen } from '#controller/maintenance/expired-tokens.ts';
+import { startSweeping } from '#controller/maintenance/expired-tokens.ts';
 
 const atOnce = 16;
 const maxQueued = 1024;
@@ -135,7 +135,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     distrust: () => distrust,
   });
   const watch = authorities.onChange(() => presence.tell());
-  const sweep = sweepNowAndThen(options);
+  const sweep = startSweeping(options);
   return {
     address: listener.address,
     noteTrust: (refusal) => {

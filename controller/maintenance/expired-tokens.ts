@@ -17,7 +17,7 @@ export interface SweepOptions {
   clusterId: string;
 }
 
-export function sweepNowAndThen(options: SweepOptions): { cancel(): void } {
+export function startSweeping(options: SweepOptions): { cancel(): void } {
   const { clock, random, log } = options;
   let timer: Timer | undefined;
   const arm = (): void => {

@@ -5,7 +5,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it, test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
-import { Drain, endingNow, type Moment } from './drain.ts';
+import { Drain, connectionsToClose, type Moment } from './drain.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
 describe('the connections that close in a step of the drain', () => {
@@ -23,7 +23,7 @@ describe('the connections that close in a step of the drain', () => {
     const order: number[] = [];
     for (let [atMs, step] = [0, 0]; open.length > 0 && atMs <= 20_000; step++) {
       const stepMs = step % 50 === 49 ? 400 : 100;
-      const done = endingNow(open, { ...moment, hasOther, leftMs: 20_000 - atMs, stepMs }, carried);
+      const done = connectionsToClose(open, { ...moment, hasOther, leftMs: 20_000 - atMs, stepMs }, carried);
       carried = done.carried;
       open = open.filter((one) => !done.ending.includes(one));
       order.push(...done.ending.map(({ quietMs }) => quietMs));
@@ -54,17 +54,17 @@ describe('the connections that close in a step of the drain', () => {
 
   it('a busy connection stays, and so does one whose caller waits for a response, even at the end', () => {
     const open = [idle(0), idle(1999), idle(29_000, true), idle(5000)];
-    assert.deepEqual(endingNow(open, { ...moment, leftMs: 0 }).ending, [idle(5000)]);
+    assert.deepEqual(connectionsToClose(open, { ...moment, leftMs: 0 }).ending, [idle(5000)]);
   });
 
   it('a caller that waits longer than the whole drain keeps its connection until the idle ones have closed', () => {
     const [waits, rests] = [idle(31_000, true), idle(5000)];
-    assert.deepEqual(endingNow([waits, rests], moment, 0.99).ending, [rests]);
-    assert.deepEqual(endingNow([waits], moment, 0.999).ending, [waits]);
+    assert.deepEqual(connectionsToClose([waits, rests], moment, 0.99).ending, [rests]);
+    assert.deepEqual(connectionsToClose([waits], moment, 0.999).ending, [waits]);
   });
 
   it('a blocked process does not make a connection idle', () => {
-    assert.deepEqual(endingNow([idle(3000)], { ...moment, leftMs: 0, stepMs: 3000 }).ending, []);
+    assert.deepEqual(connectionsToClose([idle(3000)], { ...moment, leftMs: 0, stepMs: 3000 }).ending, []);
   });
 });
 

@@ -21,7 +21,7 @@ export interface Moment {
 }
 
 /** The connections to close in this step. `carried`: the fraction of a connection that is left for the next step. */
-export function endingNow<T extends Use>(
+export function connectionsToClose<T extends Use>(
   open: readonly T[],
   { leftMs, stepMs, idleMs, answerMs, hasOther }: Moment,
   carried = 0,
@@ -97,7 +97,7 @@ export class Drain {
       answerMs,
       hasOther: hasOther(),
     };
-    const { ending, carried } = endingNow(open(), now, before);
+    const { ending, carried } = connectionsToClose(open(), now, before);
     for (const connection of ending) connection.leave();
     return { at, answerMs, carried };
   }

@@ -6,7 +6,7 @@ import { asPhotonError } from '#model/errors.ts';
 import { Goaway } from '#mesh-agent/http2/goaway.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
-import { detect, type Spoken } from '#mesh-agent/io/protocol-detect.ts';
+import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { openTcp } from '#mesh-agent/outbound/dial.ts';
 import type { Connection, Peer } from './connection.ts';
@@ -31,7 +31,7 @@ export class Forwarder {
   }
 
   /** `protocol`: what the first bytes showed; undefined inside TLS. Resolves when the parser has the connection, or the splice has ended. */
-  async forward(connection: Connection, peer: Peer, protocol: Spoken | undefined): Promise<void> {
+  async forward(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const { clock, limits, metrics, service, sendsPeer } = this.#context;
     const { stream, tcp } = connection;
     const client = this.#connections.clientOf(connection);

@@ -5,7 +5,7 @@ import type { Clock, Random } from '#platform/ports.ts';
 import { knownField } from '#http2/field.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
-import type { Spoken } from '#mesh-agent/io/protocol-detect.ts';
+import type { DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { openTcp } from '#mesh-agent/outbound/dial.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
@@ -71,7 +71,7 @@ export class InboundHttp {
     [this.#pool, this.#sessions] = this.#connect();
   }
 
-  take(stream: Duplex, spoken: Spoken): void {
+  take(stream: Duplex, spoken: DetectedProtocol): void {
     const client = this.#options.clientOf(stream);
     if (spoken === 'h2c') this.#http2.take(stream, client.http2);
     else this.#front.take(stream, client.backlog);

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import type { Caller } from '#plan/security/mtls-policy.ts';
 import { formatAddress, type InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
-import { detect, type Spoken } from '#mesh-agent/io/protocol-detect.ts';
+import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
 import type { Connection, Peer } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
@@ -165,7 +165,7 @@ export class Inbound {
     else await this.#acceptPlain(connection, protocol);
   }
 
-  async #acceptPlain(connection: Connection, protocol: Exclude<Spoken, 'tls' | 'closed'>): Promise<void> {
+  async #acceptPlain(connection: Connection, protocol: Exclude<DetectedProtocol, 'tls' | 'closed'>): Promise<void> {
     const context = this.#context;
     const peer: Peer = { caller: { transport: 'plain' }, deniedBy: undefined };
     connection.identify(peer);
@@ -177,7 +177,7 @@ export class Inbound {
     await this.#serve(connection, peer, protocol);
   }
 
-  async #serve(connection: Connection, peer: Peer, protocol: Spoken | undefined): Promise<void> {
+  async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const denial = denialOf(this.#context, peer);
     if (denial && this.#instance.protocol === 'tcp') return denyTcp(this.#context, connection, denial);
     this.#drain.noteCall();

@@ -130,7 +130,7 @@ async function bindPath({ server, path, mode }: OnPath, details: ErrorDetails): 
 }
 
 /** Listens again on paths that a failed successor had taken. */
-export async function takePathsBack(): Promise<void> {
+export async function reclaimPaths(): Promise<void> {
   for (const one of onPaths.values()) {
     if (!one.server.listening || (await answers(one.path))) continue;
     one.server.close();

@@ -9,13 +9,13 @@ import type { Clock } from '#platform/ports.ts';
  * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data in time (in some
  * protocols the server speaks first). closed: the stream ended without data.
  */
-export type Spoken = 'tls' | 'h2c' | 'http1' | 'opaque' | 'silent' | 'closed';
+export type DetectedProtocol = 'tls' | 'h2c' | 'http1' | 'opaque' | 'silent' | 'closed';
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 const tlsHandshake = 0x16;
 
 /** The protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method. */
-export function classify(bytes: Uint8Array): Exclude<Spoken, 'silent' | 'closed'> | undefined {
+export function classify(bytes: Uint8Array): Exclude<DetectedProtocol, 'silent' | 'closed'> | undefined {
   const [first] = bytes;
   if (first === undefined) return undefined;
   if (first === tlsHandshake) return 'tls';
@@ -33,12 +33,12 @@ function isMethodByte(byte: number): boolean {
 }
 
 /** Never rejects. Leaves the stream paused, with all its bytes. */
-export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise<Spoken> {
+export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol> {
   // A stream that ended earlier does not emit its end again.
   if (stream.readableEnded || stream.destroyed) return Promise.resolve('closed');
   return new Promise((resolve) => {
     let seen = 0;
-    const finish = (spoken: Spoken): void => {
+    const finish = (spoken: DetectedProtocol): void => {
       giveUp();
       stream.removeListener('readable', onReadable);
       stream.removeListener('end', onGone);

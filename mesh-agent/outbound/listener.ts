@@ -10,7 +10,7 @@ import type { CalledPort } from '#model/address.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';
-import { detect, type Spoken } from '#mesh-agent/io/protocol-detect.ts';
+import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { Drain } from '#mesh-agent/inbound/drain.ts';
 import { CallFailure, failureAnswer, thrownFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
@@ -111,7 +111,7 @@ export class Outbound {
   }
 
   /** `opaque` for a service of protocol `tcp`, where the server may speak first. */
-  async #spokenTo(service: string, socket: Socket): Promise<Spoken> {
+  async #spokenTo(service: string, socket: Socket): Promise<DetectedProtocol> {
     const { calls, clock, limits } = this.#options;
     try {
       const { protocol = 'tcp' } = await calls.find(service);
@@ -145,7 +145,7 @@ export class Outbound {
     this.#http2.leave(() => true, leaveSpreadMs);
   }
 
-  #take(socket: Socket, spoken: Spoken): void {
+  #take(socket: Socket, spoken: DetectedProtocol): void {
     if (spoken === 'closed' || spoken === 'silent') socket.destroy();
     else if (spoken === 'h2c') this.#http2.take(socket, this.#options.client.http2);
     else this.#front.take(socket, this.#options.client.backlog);

@@ -9,7 +9,7 @@ import { calledName, type CalledPort, parseCalledName } from '#model/address.ts'
 import { type ResolvedTraffic, trafficOf } from '#model/defaults.ts';
 import type { Field } from '#http2/field.ts';
 import type { Environment } from '#model/generated.ts';
-import type { PairView, WayView } from '#model/sidecar-view.ts';
+import type { PairView, CallPathView } from '#model/sidecar-view.ts';
 import { describeRule, type ModeSettings, type Transport } from '#plan/security/mtls-policy.ts';
 import type { Refusals } from '#plan/security/refusal-counts.ts';
 import { Balancer } from './balancer.ts';
@@ -202,7 +202,7 @@ export class Calls {
   }
 
   /** The measurements of a called service's endpoints, for the balancing. */
-  ways(target: string): WayView[] {
+  ways(target: string): CallPathView[] {
     const now = this.#options.clock.monotonic();
     return (this.#routing.table(target)?.routes ?? []).flatMap(({ key, transport }) => {
       const load = this.#balancer.known(key);

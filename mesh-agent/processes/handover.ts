@@ -48,7 +48,7 @@ export function listeningBefore(where: string, worker = 0): Promise<Listening> {
   return askPrevious('listeningAt', where, worker);
 }
 
-export class Succession implements AdminAnswers {
+export class Handover implements AdminAnswers {
   readonly #serving: Serving;
   readonly #clock: Clock;
   #asked = Promise.withResolvers<void>();

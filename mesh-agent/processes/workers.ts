@@ -11,7 +11,7 @@ import type { Refusal } from '#plan/security/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from '#mesh-agent/admin.ts';
 import type { MeshAgent } from '#mesh-agent/agent.ts';
 import { type Line, openLine } from './messages.ts';
-import { type Listening, listeningAt, takePathsBack, workerVariable } from '#mesh-agent/io/listen.ts';
+import { type Listening, listeningAt, reclaimPaths, workerVariable } from '#mesh-agent/io/listen.ts';
 import { listeningBefore, type Serving } from './handover.ts';
 
 /** Answers the parent process. Resolves `orphaned` when the parent has ended. */
@@ -119,7 +119,7 @@ export class Workers implements Serving {
   }
 
   async hold(isHeld: boolean): Promise<void> {
-    if (!isHeld) await takePathsBack();
+    if (!isHeld) await reclaimPaths();
     await this.#ask('hold', isHeld);
   }
 

@@ -7,7 +7,7 @@ import { type Data, openDatabase } from './data/database.ts';
 import { History } from './data/history.ts';
 import { type Keep, RetentionPolicy } from './data/retention.ts';
 import { Keyspace } from './data/keyspace.ts';
-import { receptiveTime, Leases } from './data/leases.ts';
+import { responsiveTime, Leases } from './data/leases.ts';
 import { Meta } from './data/meta.ts';
 import { everything, type KeyRange } from './data/range.ts';
 import { Readers } from './data/readers.ts';
@@ -81,7 +81,7 @@ export class Store {
     this.#retention = options.keep && new RetentionPolicy(options.keep);
     this.#reserve = data.reserve;
     const now = (): number => performance.now();
-    this.leases = new Leases(data, receptiveTime(now));
+    this.leases = new Leases(data, responsiveTime(now));
     this.keyspace = new Keyspace(new History(data, meta.revision), this.leases, meta.compacted);
     this.users = new Users(data, now);
     this.#authRevision = this.users.revision;

@@ -2,7 +2,7 @@
 import type { MTLSPolicy } from './generated.ts';
 
 /** The path from a service of this node to an instance of another service, with its current load-balancing state. */
-export interface WayView {
+export interface CallPathView {
   source: string;
   endpoint: string;
   transport: string;
@@ -18,7 +18,7 @@ export interface EndpointsView {
   service: string;
   exists: boolean;
   endpoints: { instance_id: string; ip: string; port: number; mesh_port?: number | undefined }[];
-  ways: WayView[];
+  ways: CallPathView[];
 }
 
 /** How calls from one service to another are secured, as seen by the sidecar on one side. */

@@ -206,7 +206,7 @@ class PrivateEngine implements PrivateDocker {
 
   async #until(what: string, ready: () => Promise<boolean> | boolean, launched: Launched): Promise<void> {
     const up = await waitFor(what, async () => (await ready()) || launched.failure, startTimeoutMs).catch((error: Error) => error.message);
-    if (up !== true) throw new Error(`${up}\n${this.#lastWords()}`);
+    if (up !== true) throw new Error(`${up}\n${this.#lastOutputLine()}`);
   }
 
   get #containerdSocket(): string {
@@ -247,7 +247,7 @@ class PrivateEngine implements PrivateDocker {
     return join(this.#dir, 'docker.pid');
   }
 
-  #lastWords(): string {
+  #lastOutputLine(): string {
     const log = readFileSync(join(this.#dir, 'log'), 'utf8').split('\n');
     return log.slice(-15).join('\n');
   }

@@ -223,11 +223,11 @@ class Etcd implements RunningEtcd {
       return status === 200 && !text.includes('false');
     };
     const inTime = await waitFor('the store', () => hasEnded() || isHealthy(), readyTimeoutMs).catch(() => false);
-    if (hasEnded()) throw new Error(`the store ended at its start: ${await this.#lastWords()}`);
-    if (!inTime) throw new Error(`the store did not answer within ${readyTimeoutMs} ms: ${await this.#lastWords()}`);
+    if (hasEnded()) throw new Error(`the store ended at its start: ${await this.#lastOutputLine()}`);
+    if (!inTime) throw new Error(`the store did not answer within ${readyTimeoutMs} ms: ${await this.#lastOutputLine()}`);
   }
 
-  async #lastWords(): Promise<string> {
+  async #lastOutputLine(): Promise<string> {
     const text = await readFile(this.#logFile, 'utf8').catch(() => '');
     return text.trimEnd().split('\n').slice(-5).join('\n');
   }

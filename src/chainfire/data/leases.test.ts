@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { openDatabase } from './database.ts';
-import { receptiveTime, Leases } from './leases.ts';
+import { responsiveTime, Leases } from './leases.ts';
 
 test('a lease expires if no client keeps it alive, and stays if a client does', async (t) => {
   const scratch = await createScratch('chainfire-expiry');
@@ -60,7 +60,7 @@ test('a user gets no more leases than the limit, also after a restart; controlle
 
 test('time in which the server could not receive requests does not count', () => {
   let nowMs = 0;
-  const heard = receptiveTime(() => nowMs);
+  const heard = responsiveTime(() => nowMs);
   for (const [atMs, expected] of [
     [500, 500],
     [1000, 1000],

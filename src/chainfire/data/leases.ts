@@ -33,7 +33,7 @@ const maxGapMs = 1000;
  * A clock that stops while the server cannot receive requests, for example while the disk hangs: a client that sends its keep-alives in
  * time must not lose its lease.
  */
-export function receptiveTime(now: () => number): () => number {
+export function responsiveTime(now: () => number): () => number {
   let before = now();
   let receptiveMs = 0;
   return () => {

@@ -12,7 +12,7 @@ import { adviceOn, nextStep } from '#model/reasons/advice.ts';
 import { editCommand, releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
-import { doublesWarning } from '#plan/cluster/nodes/disconnect.ts';
+import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
 import { describeConflict, settleRoutes } from '#plan/cluster/ingress.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
@@ -45,7 +45,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   const found = given ? undefined : await readOne(context, 'cluster', []);
   const meta = given ?? ((found && entryOf(found)?.record) as ClusterMeta | undefined);
   for (const change of limited) {
-    const warning = doublesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
+    const warning = duplicateInstancesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
     if (warning !== undefined) change.notes.push(`$.disconnect: ${warning}`);
   }
   const written = policies.map((change) => change.record as MTLSPolicy);

@@ -7,7 +7,7 @@ import { type Kind, kinds } from '#model/kinds.ts';
 import { dataOf, toStartWithout } from '#ops/apply/warnings.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
-import { isOperatorKind, kindOf, nameOf, parseWholeIds, spelledIds, writerOf } from './kinds.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, writerOf } from './kinds.ts';
 import { refuseNodeInUse } from './node-in-use.ts';
 import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
 import type { Written } from './written.ts';
@@ -41,7 +41,7 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
   const single = idFields(kind).length === 0;
   if (args.length === 0 && !single)
     throw new PhotonError('invalid_argument', `the id of the ${kind} is missing`, {
-      expected: `photoncloud-ctl delete ${kind} ${spelledIds(kind)}, with one or more ids`,
+      expected: `photoncloud-ctl delete ${kind} ${idsFormat(kind)}, with one or more ids`,
     });
   const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
   const deletions: [Found, string | undefined][] = [];

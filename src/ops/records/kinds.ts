@@ -71,13 +71,13 @@ export function parseIds(kind: Kind, argument: string): string[] {
   const named = first === kind || (given.length > fields.length && findKind(first) === kind);
   const ids = named && rest.length > 0 ? rest : given;
   if (ids.length > fields.length || ids.includes('')) {
-    throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, { expected: spelledIds(kind) });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, { expected: idsFormat(kind) });
   }
   return ids;
 }
 
 /** The format of a kind's ids: `SERVICE/INSTANCE_ID`. */
-export function spelledIds(kind: Kind): string {
+export function idsFormat(kind: Kind): string {
   const fields = idFields(kind);
   return fields.length === 0 ? 'no id: there is one per cluster' : fields.map((field) => field.toUpperCase()).join('/');
 }
@@ -86,7 +86,7 @@ export function spelledIds(kind: Kind): string {
 export function parseWholeIds(kind: Kind, argument: string): string[] {
   const ids = parseIds(kind, argument);
   if (ids.length === idFields(kind).length) return ids;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, { expected: spelledIds(kind) });
+  throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, { expected: idsFormat(kind) });
 }
 
 /** The id of one record from a text such as `web` or `service/web`. Throws `invalid_argument`. */

@@ -43,6 +43,7 @@ export const rootRole = 'root';
 const read = (prefix: string): StoreRight => ({ prefix, write: false });
 const write = (prefix: string): StoreRight => ({ prefix, write: true });
 
+/** The roles that a client of the store needs, each with its key ranges. */
 export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] {
   const role = (name: string) => `${rolePrefix(clusterId)}${name}`;
   switch (client.kind) {

@@ -15,10 +15,12 @@ export function isEmbedded({ peerUrls }: Pick<StoreFacts, 'peerUrls'>): boolean 
   return peerUrls.length === 0;
 }
 
+/** The name of the store's program, for messages. */
 export function nameOfStore(facts: Pick<StoreFacts, 'peerUrls'>): string {
   return isEmbedded(facts) ? 'photoncloud-chainfire' : 'etcd';
 }
 
+/** Something that the store's access control cannot prevent. */
 export interface StoreLimit {
   /** Stable, for programs. */
   id: string;

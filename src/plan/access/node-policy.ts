@@ -25,12 +25,12 @@ const lowestOpenPort = 1024;
 const rules: Rules = {
   root_processes: (isAllowed, run) =>
     !isAllowed && abilitiesOf(run).usesMachineUsers && run.user?.split(':').some(isRoot) ? `user ${run.user}` : undefined,
-  mounts: (allowed, run) => pathsOf(run).find((path) => !allowed.some((one) => isWithin(path, plainPath(one)))),
+  mounts: (allowed, run) => pathsOf(run).find((path) => !allowed.some((one) => isWithin(path, normalizePath(one)))),
   protected_paths: (closed, run) =>
-    pathsOf(run).find((path) => closed.map(plainPath).some((one) => isWithin(path, one) || isWithin(one, path))),
-  links: (known, run) => [...pathsOf(run), ...devicesOf(run)].find((path) => known.some((one) => path === plainPath(one))),
+    pathsOf(run).find((path) => closed.map(normalizePath).some((one) => isWithin(path, one) || isWithin(one, path))),
+  links: (known, run) => [...pathsOf(run), ...devicesOf(run)].find((path) => known.some((one) => path === normalizePath(one))),
   capabilities: (allowed, { sandbox }) => sandbox?.cap_add?.find((name) => !allowed.includes(name.replace(/^CAP_/, ''))),
-  devices: (allowed, run) => devicesOf(run).find((path) => !allowed.some((one) => isWithin(path, plainPath(one)))),
+  devices: (allowed, run) => devicesOf(run).find((path) => !allowed.some((one) => isWithin(path, normalizePath(one)))),
   gpus: (isAllowed, { gpus = [] }) => (!isAllowed && gpus.length > 0 ? `GPU ${gpus[0]}` : undefined),
   registries: (allowed, run, { image_digest: digest }) =>
     abilitiesOf(run).hasImage ? registriesOf(run.image, digest).find((host) => !allowed.includes(host)) : undefined,
@@ -74,14 +74,15 @@ function isRoot(part: string): boolean {
 /** Files and directories of the node that the instance uses. Named volumes belong to the engine. */
 function pathsOf({ env_file: env, secret_files: secrets = [], volumes = [] }: Run): string[] {
   const sources = [...volumes, ...secrets].map(({ source }) => source).filter((source) => source.startsWith('/'));
-  return [...sources, ...(env === undefined ? [] : [env])].map(plainPath);
+  return [...sources, ...(env === undefined ? [] : [env])].map(normalizePath);
 }
 
 function devicesOf({ devices = [] }: Run): string[] {
-  return devices.map(({ source }) => plainPath(source));
+  return devices.map(({ source }) => normalizePath(source));
 }
 
-export function plainPath(path: string): string {
+/** An absolute path without `.`, `..` and repeated slashes. Does not follow links. */
+export function normalizePath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
     if (part === '..') parts.pop();

@@ -64,6 +64,7 @@ function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'op
   return [...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const), ...userSteps(user, desired, found)];
 }
 
+/** A user of the store who is a person, with the role in this cluster. */
 export interface StorePerson {
   user: string;
   role: PersonRole;

@@ -17,6 +17,7 @@ import type { PlanCache } from './plan-cache.ts';
 import { findUnaddressed } from './names/facts.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 
+/** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {
   snapshot: ClusterSnapshot;
   timings: Timings;
@@ -36,6 +37,7 @@ export interface PlanContext {
   key(kind: Kind, ...ids: string[]): string;
 }
 
+/** Begins a plan, without actions. `cache` lets it skip what has not changed since the last plan. */
 export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): PlanContext {
   const timings = timingsOf(snapshot.tables.meta?.record);
   const invalid = indexInvalid(snapshot.tables.invalid);
@@ -60,6 +62,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
   return context;
 }
 
+/** Adds one transaction to the plan. `key`: actions with the same key run one after another. */
 export function planAction(
   context: PlanContext,
   kind: ClusterActionKind,
@@ -76,6 +79,7 @@ export function replace<R extends AnyRecord>(entry: Entry<R>, record: R): Record
   return { key: entry.key, record, expect: entry.modRevision };
 }
 
+/** The write that deletes a record, unless it has changed since the snapshot. */
 export function remove(entry: Entry<AnyRecord>): RecordWrite {
   return { key: entry.key, expect: entry.modRevision };
 }

@@ -255,6 +255,7 @@ export interface ClusterFindings {
   authorities: CertificateAuthorities | undefined;
 }
 
+/** What a pass found, to compare it with the next pass. */
 export function findingsOf(tables: ClusterTables, plan: { massLoss: boolean; lostCount: number }): ClusterFindings {
   const invalid = new Map<string, number>();
   for (const [key, broken] of tables.invalid) invalid.set(key, broken.modRevision);

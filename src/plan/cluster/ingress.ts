@@ -18,6 +18,7 @@ import type { ReportedCondition } from './status.ts';
 
 export const ingressRole = 'ingress';
 
+/** A route that a service requests. */
 export interface Claim extends CalledPort {
   host: string;
   path: string;
@@ -34,6 +35,7 @@ export interface RouteConflict {
   key: string;
 }
 
+/** What the statuses of services need to know about routes. */
 export interface IngressPlan {
   /** Conditions of services whose routes belong to other services. */
   conflicts: ReadonlyMap<string, ReportedCondition[]>;
@@ -41,6 +43,7 @@ export interface IngressPlan {
   isRouted(service: string): boolean;
 }
 
+/** Plans the table of routes of each ingress node, and returns the conflicts between services. */
 export function planIngress(context: PlanContext): IngressPlan {
   const conflicts = new Map<string, ReportedCondition[]>();
   const claims = settleClaims(context, conflicts);
@@ -89,6 +92,7 @@ export function settleRoutes(
   return { claims: [...claims.values()], conflicts };
 }
 
+/** The sentence for two services that claim one route. */
 export function describeConflict(conflict: RouteConflict): string {
   return explainConflict(conflict).message;
 }

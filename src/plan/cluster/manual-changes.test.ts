@@ -6,7 +6,7 @@ import fc from '#model/testing/fast-check.ts';
 import { replicasOf, updateOf } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from './testing/model-cluster.ts';
-import { Recalling } from './state/last-known.ts';
+import { LastKnownRecords } from './state/last-known.ts';
 
 function nodes(...ids: string[]): ModelCluster {
   const cluster = new ModelCluster();
@@ -33,7 +33,7 @@ function deleteRecords(cluster: ModelCluster, service = 'web', which = (_at: num
 
 /** Resets the memory of the controller, as after a restart. */
 function forget(cluster: ModelCluster): void {
-  cluster.recall = new Recalling();
+  cluster.recall = new LastKnownRecords();
 }
 
 /** Instances that serve, whatever their records say: their assignment is running, and they have been ready. */

@@ -25,6 +25,7 @@ interface SeenService {
   nodes: ReadonlySet<string>;
 }
 
+/** Lives as long as a controller leads. A plan with it has the same actions as one without. */
 export class PlanCache {
   /** Kept even if nothing can be skipped. */
   readonly fleet = new UsageCache();

@@ -10,6 +10,7 @@ import { sameJson } from '#model/json.ts';
 /** With `since` if the condition is known to be older than its first report. */
 export type ReportedCondition = Omit<Condition, 'since'> & Partial<Pick<Condition, 'since'>>;
 
+/** What the planner of a service found; `reportStatus` writes it. */
 export interface ServiceReport {
   revision: string | undefined;
   desired: number;
@@ -27,6 +28,7 @@ export interface ServiceReport {
 /** A part of a service that waits, as in its status. */
 export type BlockedSlot = ServiceReport['blocked'][number];
 
+/** Plans the write of a service's status if it has changed. `observed`: the mod_revision of the service that it describes. */
 export function reportStatus(context: PlanContext, name: string, observed: number, report: ServiceReport): void {
   const key = context.key('service-status', name);
   const before = context.snapshot.tables.statuses.get(name);
@@ -116,10 +118,12 @@ export function invalidCondition(broken: InvalidRecord): ReportedCondition {
   return { type: 'invalid_record', ...explainReason(invalidReason(broken)), key: broken.key, ...path };
 }
 
+/** The reason for an invalid record, with its first problem. */
 export function invalidReason({ key, problems: [problem] }: InvalidRecord): Reason {
   return reasonOf('invalid_record', { key, path: problem?.path, problem: problem?.message ?? 'does not match its key' });
 }
 
+/** One condition for each field that the record's schema does not have. */
 export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition[] {
   return entry.unknown.map(({ path, nearest }) => ({
     type: 'unknown_field',
@@ -154,6 +158,7 @@ function brokenNodeConditions({ invalid, snapshot }: PlanContext, name: string):
   return broken.map(([, record]) => invalidCondition(record));
 }
 
+/** Undefined unless so many nodes are lost that the controller moves nothing. */
 export function massLossCondition(context: PlanContext): ReportedCondition | undefined {
   if (!context.nodes.massLoss) return undefined;
   return { type: 'mass_loss', ...explain('mass_loss', { nodes: context.nodes.lostCount }) };

@@ -7,6 +7,7 @@ import type { DirectoryFacts, StoreFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
 import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, span, type Trouble, troublesOf, warn } from './finding.ts';
 
+/** Checks each generation of the CA directory, and the permissions of its keys. */
 export function checkDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {
   if (!isKnown(directory)) return checkFindings('ca_directory', [notChecked(directory)], 0, '');
   const { generations, path, secrets, uid } = directory.value;
@@ -29,6 +30,7 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
 /** No certificate outlives its issuer, so the next CA must sign before the lifetimes of new certificates get short. */
 const rotateBeforeMs = 2 * leafLifetimeMs;
 
+/** Fails for an expired CA that is not retired, and warns if one expires soon. */
 export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
   const troubles = troublesOf(authorities, (record) =>
     (record?.authorities ?? [])

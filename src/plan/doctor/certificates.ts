@@ -22,6 +22,7 @@ interface Held {
   caId: string | undefined;
 }
 
+/** Checks the certificates of this machine's agent, if it has one, and those that other nodes hold. */
 export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
   const others = heldElsewhere(store, agent?.nodeId);
   const held = [...(agent ? heldHere(agent) : []), ...(isKnown(others) ? others.value : [])];

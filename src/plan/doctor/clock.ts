@@ -12,6 +12,7 @@ const toleratedMs = 90_000;
 /** The controller copies a heartbeat into the node's record after this time. */
 const copiedEveryMs = 300_000;
 
+/** Checks this machine's clock, and reports nodes whose clocks the controller found wrong. */
 export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
   const { alive, meta, nodes } = store;
   const heartbeatMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;

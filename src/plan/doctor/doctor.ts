@@ -20,6 +20,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
   machine: checkHost,
 };
 
+/** The findings of the topics. A check whose facts are unknown never passes. */
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
   const broken = store.broken.map((key) => warn(reasonOf('record_skipped', { key })));

@@ -12,6 +12,7 @@ import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Known } from './finding.ts';
 
+/** Everything that `diagnose` reads. */
 export interface DoctorFacts {
   nowMs: number;
   agent: Known<AgentFacts>;
@@ -31,6 +32,7 @@ export interface FileFacts {
   isForSidecars?: boolean;
 }
 
+/** The files and settings of this machine's agent. */
 export interface AgentFacts {
   nodeId: string;
   /** The expected owner of the files. */
@@ -43,6 +45,7 @@ export interface AgentFacts {
   machine: MachineFacts;
 }
 
+/** The certificate that this node or one of its services has on disk. */
 export interface HolderFacts {
   kind: 'node' | 'service';
   name: string;
@@ -64,6 +67,7 @@ export interface OwnCertificate {
   refusal: string | undefined;
 }
 
+/** The CA directory of this machine. */
 export interface DirectoryFacts {
   path: string;
   uid: number;
@@ -103,6 +107,7 @@ export interface StoreAccessFacts extends EtcdFacts {
   isFull: boolean;
 }
 
+/** The settings of this machine's kernel, Docker and systemd. */
 export interface MachineFacts {
   /** Whether data_dir is in memory. */
   volatile: Known<boolean>;

@@ -3,6 +3,7 @@
 import { type Reason, sentenceOf } from '#model/reasons.ts';
 import { type About, adviceOn } from '#model/reasons/advice.ts';
 
+/** One line of `doctor`. */
 export interface Finding {
   /** Code of the check, in snake_case. */
   check: string;
@@ -17,12 +18,14 @@ export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fa
 /** A fact, or why it is unknown. */
 export type Known<T> = { value: T } | Unknown;
 
+/** Why a fact could not be read. */
 export interface Unknown {
   unknown: string;
   /** How to find out. */
   next: string;
 }
 
+/** Whether the fact could be read. */
 export function isKnown<T>(fact: Known<T>): fact is { value: T } {
   return 'value' in fact;
 }
@@ -32,10 +35,12 @@ export function warn(reason: Reason, about?: Partial<About>): Trouble {
   return { result: 'warn', message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }) };
 }
 
+/** A problem that makes `doctor` fail, with the sentence and advice of its reason. */
 export function fail(reason: Reason, about?: Partial<About>): Trouble {
   return { ...warn(reason, about), result: 'fail' };
 }
 
+/** The warning for a check whose facts could not be read. */
 export function notChecked({ unknown, next }: Unknown): Trouble {
   return { result: 'warn', message: `not checked: ${unknown}`, advice: next };
 }

@@ -5,6 +5,7 @@ import { adviceOn } from '#model/reasons/advice.ts';
 import type { MachineFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, type Trouble, troublesOf, warn } from './finding.ts';
 
+/** Checks the data directory, the kernel, isolation, Docker's settings and the agent's unit. */
 export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
   const kept = troublesOf(volatile, (value) => [value ? warn(reasonOf('data_in_memory')) : undefined]);
   const handedOn = troublesOf(migrates, (value) => [value === false ? warn(reasonOf('connections_reset')) : undefined]);

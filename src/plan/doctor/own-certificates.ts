@@ -12,6 +12,7 @@ export interface OwnedCertificate {
   certificate: OwnCertificate;
 }
 
+/** The readable certificates of this node and its services. */
 export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   return holders.flatMap((holder) => {
     const { certificate } = holder;
@@ -19,6 +20,7 @@ export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   });
 }
 
+/** Checks the certificate of this node, and of each service on it. */
 export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const { holders, nodeId, roots } = agent;
   const owned = ownedCertificates(agent);

@@ -6,6 +6,7 @@ import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 
+/** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
   return [...checkTrust(store), ...checkUse(store)];
 }

@@ -1,5 +1,6 @@
 // Decides which output of instances that are gone is deleted. Pure.
 
+/** The saved output of an instance that is gone. */
 export interface ArchivedFile {
   path: string;
   service: string;
@@ -9,6 +10,7 @@ export interface ArchivedFile {
   bytes: number;
 }
 
+/** How much saved output a node keeps. */
 export interface ArchiveLimits {
   nowMs: number;
   keepMs: number;

@@ -3,6 +3,7 @@
 import { timestamp, parseTimestamp } from '#model/time.ts';
 import { LineSplitter } from './lines.ts';
 
+/** One line of a container's output. */
 export interface DockerLine {
   time: string;
   text: string;
@@ -22,6 +23,7 @@ interface Frame {
   bytes: Buffer;
 }
 
+/** Splits Docker's multiplexed stream into frames, across chunks of any size. */
 export class FrameSplitter {
   #rest = Buffer.alloc(0);
 
@@ -43,6 +45,7 @@ export class FrameSplitter {
   }
 }
 
+/** Splits Docker's multiplexed stream into lines with their times. */
 export class DockerFrames {
   readonly #frames = new FrameSplitter();
   readonly #streams = new Map<number, LineSplitter>();

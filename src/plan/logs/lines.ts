@@ -4,6 +4,7 @@
 /** Of a longer line, only the beginning is kept, in bytes. */
 export const longestLine = 65_536;
 
+/** One line, with its position in bytes. */
 export interface SplitLine {
   text: string;
   /** Position after the line. */
@@ -15,6 +16,7 @@ export interface SplitLine {
 const newline = 0x0a;
 const nothing = Buffer.alloc(0);
 
+/** Splits bytes into lines, across chunks of any size. Cuts lines that are too long. */
 export class LineSplitter {
   #at: number;
   #skips: boolean;

@@ -6,10 +6,10 @@ import { isLeaving, type LocalInstance } from './local-instances.ts';
 import type { NodeReport, ServiceInstance } from '#model/generated.ts';
 import { explain, type Explained, explainReason, reasonOfFailure, readReason, reasonOf, sentenceOf, withDetails } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
-import { maySoonPass } from '#plan/shared/backoff.ts';
+import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/shared/event.ts';
 import { sameJson } from '#model/json.ts';
-import { lastWords } from './health/last-words.ts';
+import { lastOutputLine } from './health/last-output.ts';
 import { hookProblem } from './health/pre-stop.ts';
 import { agentConditions } from './report.ts';
 import { type NodeAction, type NodeActionKind, type NodeSnapshot, type TrustLevel } from './snapshot.ts';
@@ -77,7 +77,7 @@ export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: Nod
     if (typeof row.done === 'string') return [];
     return [{ ...ofInstance, ...row.done(action), cause: action.reason }];
   }
-  if (typeof row.failed !== 'string' || maySoonPass(outcome)) return [];
+  if (typeof row.failed !== 'string' || isTransientFailure(outcome)) return [];
   const failure =
     action.kind === 'issue_certificate' ? reasonOf('certificate_failed', { problem: outcome.message }) : reasonOfFailure(outcome);
   return [{ ...(row.failed === 'node' ? ofNode : ofInstance), ...explainReason(failure), cause: `${action.kind}: ${action.reason}` }];
@@ -96,6 +96,7 @@ export interface LastPass {
   called: ReadonlyMap<string, string>;
 }
 
+/** What the next pass needs of this one to find its events. */
 export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot, work: readonly LocalInstance[]): LastPass {
   const crashes = new Map<string, string>();
   for (const { name, memory } of work) if (memory.crash) crashes.set(name, memory.crash.unit);
@@ -140,7 +141,7 @@ export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'now
   const { crash } = work.memory;
   if (!crash) return [];
   const { failures, reason } = crash;
-  const output = lastWords(printed);
+  const output = lastOutputLine(printed);
   const retryAt = timestamp(snapshot.nowMs + Math.max(0, crash.retryAt - snapshot.monotonicMs));
   const reported = reason.code === 'exited' ? reasonOf('crashed', { problem: sentenceOf(reason) }) : reason;
   const details = { failures, retry_at: retryAt, ...(output !== '' && { output }) };

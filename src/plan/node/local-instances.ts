@@ -7,6 +7,7 @@ import type { Blocked } from '#plan/shared/plan.ts';
 import { type Outage, outageOf } from './outage.ts';
 import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
 
+/** One instance on this node: its assignment, and what the agent observes and remembers of it. */
 export interface LocalInstance {
   name: string;
   assignment: Assignment;
@@ -91,6 +92,7 @@ export function isEnding(work: LocalInstance): boolean {
   return isLeaving(work) || work.outage === 'stop';
 }
 
+/** The result of one part of the node planner. */
 export interface Steps {
   actions: NodeAction[];
   blocked: Blocked[];

@@ -4,6 +4,7 @@ import type { ConditionView } from '#plan/shared/conditions.ts';
 import type { NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 
+/** The node's recorded address, compared with the addresses of the machine. */
 export interface AddressView {
   /** Address in the record when the agent checked. */
   recorded: string;
@@ -14,6 +15,7 @@ export interface AddressView {
   mayMove: boolean;
 }
 
+/** The node's condition if its recorded address is gone and the agent cannot move to another one. */
 export function addressProblem({ recorded, isHere, current, mayMove }: AddressView): ConditionView | undefined {
   if (isHere || (mayMove && current !== undefined)) return undefined;
   return { type: 'address_gone', ...explain('address_gone', { address: recorded, current }) };

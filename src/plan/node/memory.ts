@@ -31,6 +31,7 @@ export interface DesiredState {
   tableUnknown?: boolean;
 }
 
+/** The desired state of a node, as read from the store. */
 export interface DesiredRecords {
   environment: string;
   appAddr: string;

@@ -16,6 +16,7 @@ import { planPacketFilter } from './packet-filter/packet-filter.ts';
 import { planResolvConf } from './containers/resolv-conf.ts';
 import { planTrust } from './certificates/trust-bundle.ts';
 
+/** All actions that the agent can take now, and what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
 export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] = localInstancesOf(snapshot)): NodePlan {
   const parts: Steps[] = [
     planTrust(snapshot),

@@ -13,6 +13,7 @@ export type Outage = 'none' | 'stay' | 'stop';
 /** Time that a new agent gets to reach the store. */
 const patienceMs = 10_000;
 
+/** What an outage of the store means for an instance now. */
 export function outageOf({ storeOutage, trustLevel }: Pick<NodeSnapshot, 'storeOutage' | 'trustLevel'>, assignment: Assignment): Outage {
   const limitMs = limitOf(assignment);
   if (limitMs === undefined || trustLevel !== 'frozen' || storeOutage.forMs < limitMs) return 'none';

@@ -6,6 +6,7 @@ import { appAbilitiesOf } from '#model/drivers.ts';
 import type { Assignment } from '#model/generated.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
+/** The user ids that processes get. */
 export interface UidRange {
   from: number;
   to: number;

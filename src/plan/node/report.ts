@@ -19,7 +19,7 @@ import {
 import { reservedService } from '#model/validation/rules.ts';
 import { timestamp } from '#model/time.ts';
 import type { Unit } from '#plan/shared/unit.ts';
-import { maySoonPass } from '#plan/shared/backoff.ts';
+import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
@@ -87,7 +87,7 @@ function notReady(record: ServiceInstance, reason: ReasonFields | undefined): Ve
 /** Why the last start failed, unless that may pass within seconds. Kept until a start succeeds, so that the reason does not flap. */
 function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
   const wait = snapshot.waits.get(instanceKey(work.name));
-  if (!wait || maySoonPass(wait)) return undefined;
+  if (!wait || isTransientFailure(wait)) return undefined;
   // If the engine names no port, it means the app's published port.
   const port = wait.code === 'port_taken' ? work.assignment.app?.port : undefined;
   return reasonOfFailure({ ...wait, facts: { ...(port !== undefined && { port }), ...wait.facts } });
@@ -143,6 +143,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   return { state: 'ready' };
 }
 
+/** What an agent reports about an instance besides its state. */
 export interface InstanceFacts {
   restarts: number;
   /** How a task ended. */
@@ -173,6 +174,7 @@ export function instanceReport(
   return { ...next, reported_at: timestamp(nowMs) };
 }
 
+/** What an agent reports about its machine. */
 export interface NodeFacts {
   machineId: string;
   hostname: string;

@@ -19,6 +19,7 @@ export type Observed<T> = { known: true; value: T } | { known: false; reason: st
  */
 export type TrustLevel = 'trusted' | 'frozen' | 'waiting';
 
+/** The results of the probes of one unit so far. */
 export interface ProbeState {
   /** The probed unit. Another unit starts with a new state. */
   unit: string;
@@ -48,6 +49,7 @@ export interface HookCall {
   problem?: string;
 }
 
+/** The HTTP request of `pre_stop`. */
 export interface HookTarget {
   addr: string;
   port: number;
@@ -55,6 +57,7 @@ export interface HookTarget {
   timeoutMs: number;
 }
 
+/** The node's own certificate. */
 export interface IdentityView {
   /** Undefined if there is no complete certificate. */
   certificate: CertificateView | undefined;
@@ -70,6 +73,7 @@ export interface TaskEnd {
   reason?: Reason;
 }
 
+/** A restart that the agent has begun. */
 export interface Restart {
   /** The unit run that is stopped. */
   unit: string;
@@ -85,6 +89,7 @@ export interface RevokedView {
   replaceAtMs: number;
 }
 
+/** The roots that the store names, and those that this node trusts. */
 export interface TrustView {
   /** The store's record of the authorities; undefined if the store is not trusted or the record is unreadable. */
   record: CertificateAuthorities | undefined;
@@ -111,6 +116,7 @@ export interface SupersededView {
   isTrusted: boolean;
 }
 
+/** What an agent keeps about an instance from one pass to the next. */
 export interface InstanceMemory {
   /** When the agent learned that this instance must drain, monotonic ms. */
   drainingSinceMs?: number;
@@ -131,6 +137,7 @@ export interface InstanceMemory {
   address?: string;
 }
 
+/** A certificate on this node's disk. */
 export interface CertificateView {
   fingerprint: string;
   state: 'good' | 'renew' | 'expired';
@@ -160,6 +167,7 @@ export interface ServedView {
   taken: string[];
 }
 
+/** A program that the agent runs for itself, such as a sidecar. */
 export interface ProcessView {
   state: 'running' | 'exited' | 'absent';
   /** The agent would now start it with another program or other settings. */
@@ -174,6 +182,7 @@ export interface ProcessView {
   failures?: number;
 }
 
+/** The sidecars of this node, and their configuration. */
 export interface MeshSnapshot {
   enabled: boolean;
   isolation: 'node' | 'service';
@@ -215,6 +224,7 @@ export interface AcmeSettings {
   ca_file?: string;
 }
 
+/** This node's Caddy, and its settings. */
 export interface CaddySnapshot {
   mode: 'managed' | 'external' | 'off';
   /** Caddy's default addresses, if the ingress record has none. */
@@ -235,6 +245,7 @@ export interface CaddySnapshot {
   pendingSinceMs?: number;
 }
 
+/** The pause of a key whose last action failed. */
 export interface KeyWait {
   remainingMs: number;
   code: string;
@@ -243,6 +254,7 @@ export interface KeyWait {
   failures: number;
 }
 
+/** Everything that `planNode` reads. */
 export interface NodeSnapshot {
   nowMs: number;
   monotonicMs: number;

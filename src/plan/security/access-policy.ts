@@ -16,6 +16,7 @@ import {
 
 export type Access = NonNullable<ClusterMeta['mesh_access']>;
 
+/** The input of `accessOf`. */
 export interface AccessQuery extends PolicyScope {
   /** The cluster's default. */
   meshAccess: Access;
@@ -26,6 +27,7 @@ export interface AccessQuery extends PolicyScope {
 /** The rule that decided. */
 export type AccessRule = DecidingPolicy | { from: 'routes' | 'role' } | { from: 'mesh_access'; access: Access };
 
+/** Whether a call is allowed, and the rule that decides it. */
 export interface AccessDecision {
   allowed: boolean;
   rule: AccessRule;

@@ -5,7 +5,7 @@ import fc from '#model/testing/fast-check.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { type Act, appendActs, type Finding, noRecord, signedText, spellSeq, verifyChain, writerOf } from './audit-chain.ts';
+import { type Act, appendActs, type Finding, noRecord, signedText, formatSeq, verifyChain, writerOf } from './audit-chain.ts';
 
 const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
 const [own, other] = [keyPair(), keyPair()];
@@ -25,7 +25,7 @@ function chainOf(length: number, first = 1): { records: Record[]; heads: AuditHe
   const acts = Array.from({ length }, (_, at): Act => ({ actor: 'a@b', action: 'node_joined', subject: `n${at}`, result: 'done' }));
   const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({ seq: at + 1, text }));
   const heads = records.map(({ seq, text }) =>
-    signed({ first_seq: spellSeq(Math.min(first, seq)), seq: spellSeq(seq), sha256: sha256Hex(text) }),
+    signed({ first_seq: formatSeq(Math.min(first, seq)), seq: formatSeq(seq), sha256: sha256Hex(text) }),
   );
   return { records: records.slice(first - 1), heads };
 }
@@ -53,7 +53,7 @@ test('records are valid for any text from other programs, and an intact chain ha
       const acts = texts.map(([actor, subject, reason]): Act => ({ actor, action: 'token_refused', subject, result: 'refused', reason }));
       const records = appendActs(writer, { seq: 0, sha256: noRecord }, acts, nowMs).map((text, at) => ({ seq: at + 1, text }));
       for (const { text } of records) assert.ok(validateRecord('audit-record', JSON.parse(text), { unknownFields: 'refuse' }).ok);
-      const head = signed({ seq: spellSeq(records.length), sha256: sha256Hex(records.at(-1)?.text ?? '') });
+      const head = signed({ seq: formatSeq(records.length), sha256: sha256Hex(records.at(-1)?.text ?? '') });
       assert.deepEqual(verify(head, records), []);
     }),
   );
@@ -120,8 +120,8 @@ test('verification finds a forged, missing or outdated head', () => {
   const head = heads.at(-1);
   assert.ok(head);
   const forged: AuditHead[] = [
-    { ...head, seq: spellSeq(3) },
-    { ...head, first_seq: spellSeq(2) },
+    { ...head, seq: formatSeq(3) },
+    { ...head, first_seq: formatSeq(2) },
     { ...head, sha256: noRecord },
     { ...head, public_key: 'AAAA' },
     { ...head, public_key: other.publicKey.export({ type: 'spki', format: 'der' }).toString('base64url') },
@@ -149,7 +149,7 @@ test('digests in other chains reveal changes that the chain itself can not prove
     Array.from({ length: 4 }, () => ({ actor: 'a', action: 'b', subject: 'c', result: 'done' })),
     nowMs,
   );
-  const head = signed({ seq: spellSeq(4), sha256: sha256Hex(again[3] ?? '') });
+  const head = signed({ seq: formatSeq(4), sha256: sha256Hex(again[3] ?? '') });
   const rewritten = again.map((text, at) => ({ seq: at + 1, text }));
   assert.deepEqual(verify(head, rewritten, witnessed), ['changed 2', 'changed 4']);
 });

@@ -28,7 +28,8 @@ export function writerOf(publicKeyInfo: Uint8Array): string {
   return createHash('sha256').update(publicKeyInfo).digest('hex').slice(0, 32);
 }
 
-export function spellSeq(seq: number): string {
+/** A sequence number as it appears in keys: ten digits, so that keys sort by it. */
+export function formatSeq(seq: number): string {
   return String(seq).padStart(10, '0');
 }
 
@@ -38,7 +39,7 @@ export function appendActs(writer: string, after: { seq: number; sha256: string 
   return acts.map(({ actor, action, subject, result, reason, count, changed }) => {
     const record: AuditRecord = {
       writer,
-      seq: spellSeq(++seq),
+      seq: formatSeq(++seq),
       at: timestamp(nowMs),
       actor: cut(actor),
       action,
@@ -62,7 +63,7 @@ function cut(text: string): string {
 
 /** The bytes that a writer signs. */
 export function signedText(clusterId: string, head: Pick<AuditHead, 'writer' | 'first_seq' | 'seq' | 'sha256'>): Buffer {
-  return Buffer.from([clusterId, head.writer, head.first_seq ?? spellSeq(1), head.seq, head.sha256].join('\n'));
+  return Buffer.from([clusterId, head.writer, head.first_seq ?? formatSeq(1), head.seq, head.sha256].join('\n'));
 }
 
 /** Whether the head is signed with its writer's key. */
@@ -84,6 +85,7 @@ export function chainWitnessedAct(actor: string, { writer, seq, sha256 }: AuditH
   return { actor, action: witnessedAction, subject: `chain/${writer}`, result: 'done', reason: `${seq} ${sha256}` };
 }
 
+/** Whether a record only confirms the heads of other chains. */
 export function isWitnessRecord({ action }: Pick<AuditRecord, 'action'>): boolean {
   return action === witnessedAction;
 }
@@ -115,6 +117,7 @@ export type Fault =
   /** The writer found its head missing, forged or outdated and started a new chain. Nothing proves the records before it. */
   | 'restarted';
 
+/** A fault in the chain of one writer. */
 export interface Finding {
   writer: string;
   fault: Fault;
@@ -122,6 +125,7 @@ export interface Finding {
   seq?: { first: number; last: number };
 }
 
+/** The audit records of one writer, as the store has them. */
 export interface StoredChain {
   writer: string;
   /** Absent if missing or invalid. */
@@ -158,7 +162,7 @@ export function verifyChain(clusterId: string, { writer, head, records, witnesse
     const digest = sha256Hex(text);
     const intact = [proven, witnessed.get(seq)].every((proof) => proof === undefined || proof === digest);
     const stated = read(text);
-    const moved = stated?.seq !== spellSeq(seq);
+    const moved = stated?.seq !== formatSeq(seq);
     if (!intact || moved) addFault(stated && moved ? 'reordered' : 'changed', seq);
     proven = moved ? undefined : stated?.previous_sha256;
     if (proven === noRecord && seq > 1) {

@@ -5,11 +5,13 @@ import { signingCa } from './ca-record.ts';
 import { backdateMs, renewalAt } from './certificate-lifetime.ts';
 import { isRefused, type IssuanceRecords, nodeOfBinding } from './revocation.ts';
 
+/** The input of `certificateInventory`. */
 export interface CertificateRecords extends IssuanceRecords {
   revoked: readonly RevokedCertificate[];
   authorities: CertificateAuthorities | undefined;
 }
 
+/** One certificate, with its holder and state. */
 export interface InventoryEntry {
   /** `service/NAME` or `node/ID`. */
   holder: string;

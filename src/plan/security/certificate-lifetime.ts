@@ -11,6 +11,7 @@ export const authorityLifetimeMs = 3652 * dayMs;
 /** How far notBefore is in the past, for peers whose clocks are slow. */
 export const backdateMs = 5 * 60 * secondMs;
 
+/** Both times are ms since 1970. */
 export interface Validity {
   notBefore: number;
   notAfter: number;

@@ -24,6 +24,7 @@ export interface ModeSettings {
 /** The target's record: undefined if there is none, 'unknown' if it can't be read. */
 export type PolicyTarget = Pick<Service, 'mtls_required' | 'mesh_mode' | 'routes'> | 'unknown' | undefined;
 
+/** The input of `resolvePolicy`. */
 export interface PolicyQuery extends AccessQuery {
   /** The calling service, or `*` for a caller without an identity. */
   source: string;
@@ -46,6 +47,7 @@ export type PolicyRule =
 type Secured = Required<Pick<MTLSPolicy, 'mode' | 'mtls_required'>>;
 type ModePolicy = MTLSPolicy & Secured;
 
+/** How a call is secured, and the rule that decides it. */
 export interface Resolution {
   mode: Secured['mode'];
   mtlsRequired: boolean;

@@ -6,6 +6,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 
 export type TokenState = 'open' | 'used' | 'expired' | 'revoked';
 
+/** Revocation counts first, then expiry, then uses. */
 export function tokenState(token: JoinToken, nowMs: number): TokenState {
   if (token.revoked_at !== undefined) return 'revoked';
   if (nowMs >= (parseTimestamp(token.expires_at) ?? 0)) return 'expired';
@@ -24,6 +25,7 @@ export interface Admission {
   labels: Labels;
 }
 
+/** What a token allows a machine to become. */
 export function admissionOfToken(token: JoinToken, nowMs: number): Admission {
   const { node_id: nodeId, replace = false, used = [], roles = [], labels = {} } = token;
   return { state: tokenState(token, nowMs), nodeId, replace, used, roles, labels };

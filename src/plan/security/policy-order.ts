@@ -46,10 +46,12 @@ export function namedSources(scope: PolicyScope, isSelected: (policy: MTLSPolicy
   return [...names].sort();
 }
 
+/** Names a policy as the source of a decision. */
 export function decidingPolicy({ policy_id, source_service, target_service }: MTLSPolicy): DecidingPolicy {
   return { from: 'policy', policyId: policy_id, source: source_service, target: target_service };
 }
 
+/** `policy ID (SOURCE → TARGET)`. */
 export function describePolicy({ policyId, source, target }: DecidingPolicy): string {
   return `policy ${policyId} (${source} → ${target})`;
 }

@@ -15,6 +15,7 @@ const mostChanges = 32;
 const longest = 256;
 const hidden = '(hidden)';
 
+/** The changes as short texts, limited in number, and without the values of environment variables. */
 export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges {
   const changes = fields.slice(0, mostChanges).map(({ path, before, after }) => {
     const text = (value: unknown): string => {

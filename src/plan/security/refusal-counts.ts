@@ -1,6 +1,7 @@
 // Counts refused handshakes by service, peer and reason until they are reported.
 // Guarantees: memory is bounded even if a caller always uses new names. Beyond the limit, refusals are counted without the peer.
 
+/** The refused handshakes of one service with one peer, for one reason. */
 export interface Refusal {
   service: string;
   /** SPIFFE id; absent if no trusted certificate contained one. */
@@ -12,6 +13,7 @@ export interface Refusal {
 /** Limit for rows with a peer. Rows without a peer are limited by the number of services and reasons. */
 const maxPeers = 100;
 
+/** The counts since the last report. */
 export class Refusals {
   #rows = new Map<string, Refusal>();
 

@@ -9,6 +9,7 @@ export interface IssuanceRecords {
   issued: readonly IssuedCertificate[];
 }
 
+/** An operator's or the controller's decision to revoke. */
 export interface Revocation {
   reason: string;
   by: string;
@@ -29,6 +30,7 @@ export function refusedFrom({ revoked_at }: RevokedCertificate): number {
   return (parseTimestamp(revoked_at) ?? Number.NEGATIVE_INFINITY) - clockSkewMs;
 }
 
+/** Whether a revocation is already in effect. */
 export function isRefused(record: RevokedCertificate, nowMs: number): boolean {
   return refusedFrom(record) <= nowMs;
 }
@@ -54,6 +56,7 @@ export function nodeOfBinding({ subject }: CertificateBinding): string {
   return subject.slice(subject.lastIndexOf('/') + 1);
 }
 
+/** One record for each certificate of these holders, previous ones included, that is still valid at the time of the revocation. */
 export function revocationsOf({ nodes, issued }: IssuanceRecords, { reason, by, atMs, reissue }: Revocation): RevokedCertificate[] {
   const owners = [
     ...nodes.map((binding) => ({ held: binding, nodeId: nodeOfBinding(binding) })),

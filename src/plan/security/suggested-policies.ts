@@ -9,6 +9,7 @@ import { type AccessQuery, accessOf } from './access-policy.ts';
 import { anyService } from './policy-order.ts';
 import { dayMs, reportEveryMs, silentMs } from './seen-calls.ts';
 
+/** The input of `suggestPolicies`. */
 export interface SuggestionFacts extends Omit<AccessQuery, 'target' | 'meshAccess'> {
   nowMs: number;
   reports: readonly SeenCalls[];
@@ -17,6 +18,7 @@ export interface SuggestionFacts extends Omit<AccessQuery, 'target' | 'meshAcces
   places: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
+/** The result of `suggestPolicies`. */
 export interface Suggestions {
   policies: { policy: MTLSPolicy; nodes: string[] }[];
   /** Services whose callers without an identity would be refused. */
@@ -28,6 +30,7 @@ export interface Suggestions {
 /** A policy id is a DNS label. */
 const longestId = 63;
 
+/** One policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none. */
 export function suggestPolicies(facts: SuggestionFacts): Suggestions {
   const taken = new Set(facts.policies.map(({ policy_id: id }) => id));
   const found: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };

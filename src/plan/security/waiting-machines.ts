@@ -27,6 +27,7 @@ export function machineToReplace(listed: readonly WaitingMachine[], remote: stri
   return latestFirst(most).at(-1);
 }
 
+/** The waiting machines, limited for each sender so that one sender cannot fill the list. */
 export interface ShownMachines {
   shown: WaitingMachine[];
   /** Number of machines that are not shown, by sender. */

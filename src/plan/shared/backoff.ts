@@ -4,6 +4,7 @@
 
 import type { ErrorCode } from '#model/errors.ts';
 
+/** How the pauses grow. Durations are in ms. */
 export interface BackoffRule {
   /** Pause after the first failure. */
   firstMs: number;
@@ -21,6 +22,7 @@ export const crashBackoff: BackoffRule = { firstMs: 1000, capMs: 300_000, factor
 /** For a missing image: more frequent requests would only load the registry. */
 export const imageBackoff: BackoffRule = { firstMs: 5000, capMs: 300_000, factor: 2, forgetAfterMs: 3_600_000 };
 
+/** The state of the pauses for one thing that fails. */
 export interface Backoff {
   /** Failures in a row. */
   failures: number;
@@ -58,6 +60,6 @@ export function backoffFor(code: ErrorCode): BackoffRule {
 }
 
 /** Whether a failure may pass within seconds, and need not be reported yet. */
-export function maySoonPass(failure: { code: string; failures: number }): boolean {
+export function isTransientFailure(failure: { code: string; failures: number }): boolean {
   return failure.code === 'port_taken' && failure.failures < portTakenAfter;
 }

@@ -1,5 +1,6 @@
 // A binary heap with the smallest element first; changes take logarithmic time.
 // The caller must: not change the order of elements while they are in the heap.
+/** A priority queue, ordered by `compare`. */
 export class Heap<T> {
   readonly #compare: (a: T, b: T) => number;
   readonly #items: T[];

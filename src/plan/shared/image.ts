@@ -14,6 +14,7 @@ function hostIn(image: string): string | undefined {
   return path.length > 0 && (/[.:]/.test(first) || first === 'localhost') ? first : undefined;
 }
 
+/** The result of `referenceOf`. */
 export interface ImageReference {
   /** The image without its tag and digest. */
   name: string;
@@ -24,6 +25,7 @@ export interface ImageReference {
   digest: string | undefined;
 }
 
+/** Splits a reference as Docker does: the tag is `latest` by default, and official images are below `library/`. */
 export function referenceOf(image: string): ImageReference {
   const [tagged = '', digest] = image.split('@');
   const colon = tagged.lastIndexOf(':');

@@ -15,6 +15,7 @@ export function isSlow({
   return state === 'unhealthy' && code === 'probe_failed' && details?.['timeout_ms'] !== undefined;
 }
 
+/** The observed fields of a record or report, without absent ones. */
 export function observedPart(record: ServiceInstance | InstanceReport): ObservedInstance {
   const { state, reason, reason_code, reason_details, restarts, image_digest, container_id, exit_code, ended_at } = record;
   const all = { reason, reason_code, reason_details, restarts, image_digest, container_id, exit_code, ended_at };

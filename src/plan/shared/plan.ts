@@ -17,6 +17,7 @@ export interface Blocked extends Explained {
   retryAt?: number;
 }
 
+/** What can be done now, and what must wait. */
 export interface Plan<A extends Action = Action> {
   actions: A[];
   blocked: Blocked[];

@@ -1,6 +1,7 @@
 // Arithmetic on IPv4 subnets. Pure.
 import { addressOfNumber, numberOfAddress } from '#model/address.ts';
 
+/** An IPv4 network. */
 export interface Subnet {
   /** First address, as a number. */
   base: number;
@@ -19,10 +20,12 @@ export function parseSubnet(cidr: string): Subnet | undefined {
   return { base: number - (number % sizeOf(prefix)), prefix };
 }
 
+/** Whether two subnets share an address. */
 export function overlaps(a: Subnet, b: Subnet): boolean {
   return a.base < b.base + sizeOf(b.prefix) && b.base < a.base + sizeOf(a.prefix);
 }
 
+/** In CIDR notation. */
 export function subnetText(subnet: Subnet): string {
   return `${addressOfNumber(subnet.base)}/${subnet.prefix}`;
 }

@@ -126,6 +126,7 @@ export function isRootUser(user = ''): boolean {
   return /^(root|0*)(:|$)/.test(user);
 }
 
+/** The bridge of a service on this node. */
 export interface UnitNetwork {
   name: string;
   service: string;

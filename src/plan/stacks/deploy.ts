@@ -17,6 +17,7 @@ export interface DesiredStack extends Stack {
   inactive: readonly string[];
 }
 
+/** The records of a stack that its compose files no longer describe. */
 export interface Leftovers {
   /** Services that the compose files no longer have. */
   services: Service[];

@@ -24,6 +24,7 @@ export interface CurrentRecord {
 /** How long a claim waits for a contradiction. An interrupted watch is restored after 2 s. */
 export const claimMs = 3000;
 
+/** The agent that claims a liveness key. */
 export interface Claimant extends Pick<Holder, 'session' | 'agent_uid' | 'machine_id'> {
   lease: string;
   leaseMs: number;
@@ -42,6 +43,7 @@ export type Claim =
   /** Another agent is alive. */
   | { action: 'refuse' };
 
+/** What an agent does next with its liveness key. `existing`: undefined if the key does not exist. */
 export function claimLiveness(self: Claimant, existing: CurrentRecord | undefined): Claim {
   if (!existing) return { action: 'take' };
   const { holder, lease } = existing;

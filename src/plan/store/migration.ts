@@ -21,6 +21,7 @@ export function isWrittenLast(kind: Kind | undefined): boolean {
   return kind !== undefined && (kind === 'cluster' || aged[kind] !== undefined);
 }
 
+/** What `compareLateRecords` needs to order a record. */
 export interface LateRecord {
   kind: Kind | undefined;
   /** Revision at which it was created; undefined if a person added it. */

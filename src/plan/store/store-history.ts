@@ -23,10 +23,12 @@ const decisive: ReadonlySet<Kind | undefined> = new Set<Kind>([
   'service-address',
 ]);
 
+/** Whether a change of a record of this kind needs a new mark. */
 export function isDecisive(kind: Kind | undefined): boolean {
   return decisive.has(kind);
 }
 
+/** The mark of the latest leader; undefined before the first. */
 export function latestMark(history: StoreHistory): HistoryMark | undefined {
   return history.leaders.at(-1);
 }

@@ -2,7 +2,7 @@
 import type { ServiceInstance } from '#model/generated.ts';
 
 /** Ids of instances, by how earlier connections ended. */
-export interface Experience {
+export interface ConnectionHistory {
   /** The last one that worked. */
   worked?: string;
   failed: ReadonlySet<string>;
@@ -18,7 +18,7 @@ export function isReady({ desired = 'running', state }: Candidate): boolean {
 /** The best instance without those already `tried` for this connection: the one that worked last. Failed ones are the last resort. */
 export function chooseInstance<C extends Candidate>(
   candidates: readonly C[],
-  { failed, worked }: Experience,
+  { failed, worked }: ConnectionHistory,
   tried: ReadonlySet<string>,
 ): C | undefined {
   const rank = ({ instance_id: id }: C): number => (failed.has(id) ? 2 : id === worked ? 0 : 1);

@@ -3,6 +3,7 @@
 import { appEndpoint, extraEndpoint, type ReachedApp } from '#plan/node/containers/address.ts';
 import type { Listener } from '#plan/node/health/probing.ts';
 
+/** The address that the agent connects to. */
 export interface TunnelTarget {
   host: string;
   port: number;

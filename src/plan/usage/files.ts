@@ -60,6 +60,7 @@ export interface EngineStats {
   networks?: Readonly<Record<string, { rx_bytes: number; tx_bytes: number }>>;
 }
 
+/** The counters of a container, from Docker's `stats`. */
 export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: memory, networks }: EngineStats): Usage {
   const lines = (rows: readonly (readonly unknown[])[] | undefined): Text => rows?.map((row) => row.join(' ')).join('\n');
   const traffic = Object.values(networks ?? {});
@@ -111,6 +112,7 @@ export function usageOfFamily(family: readonly { cpuS: number; status: Text; io:
   });
 }
 
+/** The texts from which a machine's usage is read. */
 export interface MachineFiles {
   /** Files in /proc. */
   stat: Text;
@@ -123,6 +125,7 @@ export interface MachineFiles {
   virtual: readonly string[];
 }
 
+/** The counters of a machine, without virtual disks and interfaces. */
 export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }: MachineFiles): Usage {
   const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)$/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
   const isReal = (name: string): boolean => !virtual.includes(name);

@@ -21,6 +21,7 @@ export interface Row extends Load {
 
 type Limited = Load & { resources: Resources };
 
+/** Sorted by processor time, then by memory. */
 export function rowsOf(subject: Subject, nodes: readonly { nodeId: string; load: NodeLoad }[]): Row[] {
   return rowsBy[subject](nodes).sort((a, b) => compare(a, b, 'cpu_millicores') || compare(a, b, 'memory_bytes'));
 }

@@ -8,6 +8,7 @@ type Counter = (typeof counters)[number];
 /** Memory now, and counters since the start of an instance or of the machine. */
 export type Usage = Partial<Record<Counter | 'memoryBytes', number>>;
 
+/** The counters of one unit at one time. */
 export interface Reading {
   /** Identifies the run of a container or process, whose counters begin at zero. */
   run: string;
@@ -16,12 +17,14 @@ export interface Reading {
   usage: Usage;
 }
 
+/** A reading, with the instance that it belongs to. */
 export interface InstanceReading extends Reading {
   service: string;
   instanceId: string;
   resources: Resources;
 }
 
+/** The space of one file system. */
 export interface DiskSpace {
   /** A directory on the file system. */
   path: string;
@@ -65,6 +68,7 @@ export type Load = Partial<Record<Rate | 'memory_bytes', number>>;
 export const resourceNames = ['cpu_millicores', 'memory_bytes'] as const satisfies (keyof Resources)[];
 export const loadNames = [...(Object.keys(rates) as Rate[]), 'memory_bytes'] as const;
 
+/** The usage of one instance between two samples. */
 export interface InstanceLoad extends Load {
   service: string;
   instance_id: string;
@@ -93,6 +97,7 @@ function loadBetween(before: Reading | undefined, after: Reading, elapsedMs: num
   return load;
 }
 
+/** The rates between two samples, for the node and each instance of the later one. */
 export function nodeLoadBetween(before: Sample, after: Sample, resources: Resources): NodeLoad {
   const elapsedMs = after.atMs - before.atMs;
   const instances = [...after.instances].map(([name, one]) => ({

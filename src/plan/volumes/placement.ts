@@ -70,7 +70,7 @@ export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: 
 }
 
 /** Why no node can be chosen for the data; undefined if one can. */
-export function whyHomeless(home: SharedHome | undefined): Explained | undefined {
+export function whyNoNodeForData(home: SharedHome | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
   if (!home || !('unreadable' in home)) return undefined;
   const problem = 'is invalid, so the node with the data is unknown (to start without the data, delete the record)';

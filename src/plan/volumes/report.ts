@@ -1,6 +1,7 @@
 // What an agent reports about volumes.
 import { parseTimestamp } from '#model/time.ts';
 
+/** One volume, as its node sees it. */
 export interface NodeVolume {
   /** Name of a volume, or path of a directory. */
   source: string;

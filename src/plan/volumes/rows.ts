@@ -4,6 +4,7 @@ import type { Run } from '#model/generated.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
 
+/** One volume on one node. */
 export interface VolumeRow extends Partial<Pick<NodeVolume, 'measured_at' | 'size_bytes'>> {
   /** Its name, or the path of a directory of the machine. */
   volume: string;

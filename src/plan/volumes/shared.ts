@@ -7,7 +7,7 @@ import type { Assignment, Run, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { plainPath } from '#plan/access/node-policy.ts';
+import { normalizePath } from '#plan/access/node-policy.ts';
 
 /** A slot whose volumes are looked for. */
 export interface Subject {
@@ -51,6 +51,7 @@ interface User {
   isApart: boolean;
 }
 
+/** The users and the data of each shareable volume, for one plan. */
 export class SharedVolumes {
   readonly #tables: ClusterTables;
   readonly #nodes: NodeViews;
@@ -116,7 +117,7 @@ export class SharedVolumes {
   }
 
   #of(source: string): SharedVolume {
-    const name = source.startsWith('/') ? plainPath(source) : source;
+    const name = source.startsWith('/') ? normalizePath(source) : source;
     let volume = this.#volumes.get(name);
     if (!volume) {
       volume = new SharedVolume();

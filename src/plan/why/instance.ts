@@ -23,6 +23,7 @@ import {
   type Why,
 } from './parts.ts';
 
+/** Adds the instance to the answer; false if nothing of it exists. */
 export function explainInstance(why: Why, service: string, id: string): boolean {
   const { answer, context, tables } = why;
   const record = tables.instances.get(service)?.get(id)?.record;
@@ -161,6 +162,7 @@ function blockDisk(why: Why, record: ServiceInstance): boolean {
   return full !== undefined;
 }
 
+/** The latest event of a crash or failed start. */
 export function lastCrash({ events }: Why, { instance_id: id }: Pick<ServiceInstance, 'instance_id'>): Event | undefined {
   return lastEvent(events, 'instance', id, 'crashed', 'out_of_memory', 'start_failed');
 }

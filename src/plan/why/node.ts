@@ -10,6 +10,7 @@ import { brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } fro
 
 const mostLeft = 12;
 
+/** Adds the node to the answer; false if it has no record. */
 export function explainNode(why: Why, id: string): boolean {
   const { answer, context, tables } = why;
   const broken = context.invalid.nodes.get(id);

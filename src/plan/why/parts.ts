@@ -55,6 +55,7 @@ export interface Explanation {
   history: Event[];
 }
 
+/** Everything that `explain` reads. */
 export interface WhyInput {
   snapshot: ClusterSnapshot;
   plan: ClusterPlan;
@@ -66,7 +67,8 @@ export interface WhyInput {
   storeFull?: boolean;
 }
 
-export interface ObstacleMore {
+/** Values that replace the defaults of an obstacle. */
+export interface ObstacleOverrides {
   since?: string | undefined;
   retryAt?: string | undefined;
   advice?: string | undefined;
@@ -79,7 +81,7 @@ export interface Why extends WhyInput {
   tables: ClusterTables;
   answer: Omit<Explanation, 'kind' | 'id'>;
   /** Adds an obstacle. Its advice comes from the catalogue unless `advice` is given, and names the subjects in `about`. */
-  block(subject: string, reason: ExplainedReason, more?: ObstacleMore): void;
+  block(subject: string, reason: ExplainedReason, more?: ObstacleOverrides): void;
   follow(action: string, when: string): void;
   /** The plan after this time, if nothing happens until then. */
   planIn(ms: number): ClusterPlan;
@@ -111,6 +113,7 @@ export function shortKey({ tables }: Pick<Why, 'tables'>, key: string): string {
   return key.startsWith(prefix) ? key.slice(prefix.length) : key;
 }
 
+/** When the event last occurred, ms since 1970. */
 export function timeOf(event: Event): number | undefined {
   return parseTimestamp(event.last_at);
 }
@@ -125,6 +128,7 @@ export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: 
   return last;
 }
 
+/** The assignment of an instance, on any node. */
 export function assignmentOf({ tables }: Why, service: string, id: string): Assignment | undefined {
   for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === id) return record;
   return undefined;
@@ -189,6 +193,7 @@ export function brokenSince({ events, tables }: Why, { key }: InvalidRecord): st
   return events.find(({ record }) => record.reason === 'invalid_record' && record.details?.['key'] === key)?.record.last_at;
 }
 
+/** A time in ms since 1970 as RFC 3339. */
 export function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : timestamp(ms);
 }

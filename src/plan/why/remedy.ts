@@ -35,6 +35,7 @@ const order: readonly PlacementFilter[] = [
   'bound',
 ];
 
+/** The advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
 export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<string, PlacementFilter | undefined>): string {
   const large: NodeUse[] = [];
   for (const filter of order) {

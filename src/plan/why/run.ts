@@ -8,6 +8,7 @@ import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
 
+/** Adds the run to the answer; false if it has no record. */
 export function explainRun(why: Why, service: string, id: string): boolean {
   const { answer, context, plan, tables } = why;
   const run = tables.jobRuns.get(service)?.get(id)?.record;

@@ -40,6 +40,7 @@ function statusNow(why: Why, name: string): ServiceStatus | undefined {
   return (written?.writes[0]?.record as ServiceStatus | undefined) ?? recorded;
 }
 
+/** Adds the service to the answer; false if nothing of it exists. */
 export function explainService(why: Why, name: string): boolean {
   const { answer, context, leader, tables } = why;
   const entry = tables.services.get(name);

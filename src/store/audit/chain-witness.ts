@@ -6,7 +6,7 @@ import { parseEntry } from '#model/entry.ts';
 import type { AuditHead } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
-import { chainWitnessedAct, isSigned, isWitnessRecord, spellSeq, writerOf } from '#plan/security/audit-chain.ts';
+import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerOf } from '#plan/security/audit-chain.ts';
 import type { AuditChain, AuditChainOptions } from './chain.ts';
 
 /** A program in a restart loop must not write at each start. */
@@ -25,7 +25,7 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
     const known = copied.get(writer);
     if (known === undefined) return true;
     for (let at = Number(seq); at > known; at--) {
-      const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, spellSeq(at)));
+      const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, formatSeq(at)));
       const parsed = kv && parseEntry(clusterId, kv);
       if (parsed?.ok && parsed.kind === 'audit-record' && !isWitnessRecord(parsed.entry.record)) return true;
     }

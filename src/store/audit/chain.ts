@@ -18,7 +18,7 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
-import { type Act, appendActs, isSigned, noRecord, signedText, spellSeq, writerOf } from '#plan/security/audit-chain.ts';
+import { type Act, appendActs, isSigned, noRecord, signedText, formatSeq, writerOf } from '#plan/security/audit-chain.ts';
 import { commit, guardOf, holds, operationOf, refuse, type Outcome, type Write, type WriteGroup } from '#store/commit.ts';
 import { guardBytes, limits, operationBytes } from '#store/limits.ts';
 
@@ -192,7 +192,7 @@ class Chain implements AuditChain {
   #recordsOf(tip: Tip, acts: readonly Act[]): Write[] {
     const { clock, clusterId } = this.#options;
     return appendActs(this.#writer, tip, acts, clock.now()).map((value, at) => ({
-      key: keyOf(clusterId, 'audit-record', this.#writer, spellSeq(tip.seq + 1 + at)),
+      key: keyOf(clusterId, 'audit-record', this.#writer, formatSeq(tip.seq + 1 + at)),
       value,
       expect: 0,
     }));
@@ -200,7 +200,7 @@ class Chain implements AuditChain {
 
   #headOf({ first, seq, sha256 }: Omit<Tip, 'expect'>, expect: number): Write {
     const { clusterId, key, name } = this.#options;
-    const ends = { writer: this.#writer, first_seq: spellSeq(first), seq: spellSeq(seq), sha256 };
+    const ends = { writer: this.#writer, first_seq: formatSeq(first), seq: formatSeq(seq), sha256 };
     const signature = sign('sha256', signedText(clusterId, ends), key).toString('base64url');
     const head: AuditHead = { ...ends, name: name.slice(0, 256), public_key: this.#publicKey.toString('base64url'), signature };
     return { key: this.#headKey, value: encodeRecord(head), expect };
@@ -229,7 +229,7 @@ class Chain implements AuditChain {
     const removed: Write[] = [];
     let [first, gone] = [tip.first, 0];
     for (let seq = tip.first; seq < Math.min(tip.seq, tip.first + pruneBatch); seq++) {
-      const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, spellSeq(seq)));
+      const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, formatSeq(seq)));
       if (kv) removed.push({ key: kv.key, expect: kv.modRevision });
       const parsed = kv && parseEntry(clusterId, kv);
       // An unreadable record counts as old as the next readable one.

@@ -10,7 +10,7 @@ import type { Act } from '#plan/security/audit-chain.ts';
 import { type AuthorityRecord, caAuditEntries, isIssuing, nextCa, signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { backdateMs, type NamedCertificate } from '#plan/security/certificate-lifetime.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
-import { provenMs } from '#plan/cluster/nodes/clock-skew.ts';
+import { confirmedNowMs } from '#plan/cluster/nodes/clock-skew.ts';
 import { type PlanContext, replace } from '#plan/cluster/context.ts';
 import { invalidReason } from '#plan/cluster/status.ts';
 
@@ -21,6 +21,7 @@ export interface Waiting extends Explained {
   untilMs?: number;
 }
 
+/** The current step of a CA rotation, and what it waits for. */
 export interface Rotation {
   /** trust: nodes learn the next root. renewal: the next CA signs, and the certificates of the previous CA are replaced. */
   step: 'trust' | 'renewal';
@@ -42,6 +43,7 @@ export interface RotationOptions {
 /** A replaced certificate is no longer presented after this time. */
 const settledMs = 60_000;
 
+/** Adds the next step of a CA rotation to the plan, or what that step waits for. */
 export function planAuthorities(context: PlanContext): void {
   const { authorities, invalid } = context.snapshot.tables;
   const broken = invalid.get(context.key('ca'));
@@ -178,7 +180,7 @@ function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, o
 /** Nodes and services with valid certificates of CAs other than `existing`. */
 function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: boolean): Waiting[] {
   const { tables } = context.snapshot;
-  const nowMs = provenMs(context.snapshot);
+  const nowMs = confirmedNowMs(context.snapshot);
   const isOld = ({ ca_id }: NamedCertificate): boolean => !existing.has(ca_id);
   const endOf = ({ expires_at, fingerprint_sha256 }: NamedCertificate): number => {
     const revoked = tables.revoked.get(fingerprint_sha256);

@@ -12,7 +12,7 @@ import { parseTimestamp } from '#model/time.ts';
 import { sameJson } from '#model/json.ts';
 import { isRefused, nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
-import { provenMs } from '#plan/cluster/nodes/clock-skew.ts';
+import { confirmedNowMs } from '#plan/cluster/nodes/clock-skew.ts';
 import { remove, replace } from '#plan/cluster/context.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
@@ -40,7 +40,7 @@ interface Look {
 /** `before`: `since` of the previous call. */
 export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSince): { actions: ClusterAction[]; since: OwnerlessSince } {
   const { tables } = snapshot;
-  const look: Look = { snapshot, overMs: provenMs(snapshot) - expiredMs, before, since: new Map(), revoked: [], forgotten: [] };
+  const look: Look = { snapshot, overMs: confirmedNowMs(snapshot) - expiredMs, before, since: new Map(), revoked: [], forgotten: [] };
   const key = (kind: 'node' | 'service', id: string): string => keyOf(tables.clusterId, kind, id);
   const isThere = (kind: 'node' | 'service', id: string): boolean =>
     tables[`${kind}s`].has(id) || tables.invalid.has(key(kind, id)) || (kind === 'service' && id === reservedService);

@@ -38,6 +38,7 @@ interface End {
   guards?: ClusterAction['guards'];
 }
 
+/** Adds to the step what the task's current attempt needs next. Does nothing while its state is unknown. */
 export function advanceAttempt(step: Step, task: Task): void {
   if (task.instance_id !== undefined && task.node_id !== undefined) step.pass.owned.add(task.instance_id);
   const attempt = classifyAttempt(step, task);

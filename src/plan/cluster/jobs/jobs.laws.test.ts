@@ -9,7 +9,7 @@ import { planCluster } from '#plan/cluster/cluster.ts';
 import { sameJson } from '#model/json.ts';
 import { hasEnded } from './run.ts';
 import { ModelCluster } from '#plan/cluster/testing/model-cluster.ts';
-import { Recalling } from '#plan/cluster/state/last-known.ts';
+import { LastKnownRecords } from '#plan/cluster/state/last-known.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 
 type Step =
@@ -147,7 +147,7 @@ class Story {
       case 'forget':
         // A new controller, which has seen nothing yet.
         cluster.leaderSinceMs = cluster.monotonicMs;
-        cluster.recall = new Recalling();
+        cluster.recall = new LastKnownRecords();
         return;
       default:
         this.#hand(step.do, step.pick);

@@ -16,6 +16,7 @@ import { planSchedule } from './schedule.ts';
 import type { JobPass } from './step.ts';
 import type { ServiceReport } from '#plan/cluster/status.ts';
 
+/** Plans the runs of a job, and returns its status. */
 export function planJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);

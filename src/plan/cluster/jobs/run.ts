@@ -19,6 +19,7 @@ import { startTasks } from './task.ts';
 
 type Ending = NonNullable<JobRun['ending']>;
 
+/** Whether a run has reached a final state. */
 export function hasEnded({ state }: JobRun): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'stopped';
 }

@@ -25,6 +25,7 @@ export interface JobPass {
 
 export type Task = NonNullable<JobRun['tasks']>[number];
 
+/** The changes to one run in one pass. */
 export interface Step {
   pass: JobPass;
   entry: Entry<JobRun>;
@@ -38,6 +39,7 @@ export interface Step {
   waits: Wait[];
 }
 
+/** What a run or one of its tasks waits for. */
 export interface Wait extends Explained {
   /** Absent if the whole run waits. */
   task?: number;
@@ -45,6 +47,7 @@ export interface Wait extends Explained {
 
 const mostInstances = 40;
 
+/** A step without changes, with copies of the run and its tasks that the caller may change. */
 export function beginStep(pass: JobPass, entry: Entry<JobRun>): Step {
   const tasks = (entry.record.tasks ?? []).map((task) => ({ ...task }));
   return { pass, entry, run: { ...entry.record }, tasks, writes: [], guards: [], left: mostInstances, waits: [] };

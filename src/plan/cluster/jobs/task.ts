@@ -10,7 +10,7 @@ import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { type Placement, Placer } from '#plan/cluster/placement/placer.ts';
 import type { SharedHome } from '#plan/volumes/shared.ts';
-import { sharedHomeOf, whyHomeless } from '#plan/volumes/placement.ts';
+import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import {
   type InstanceSpec,
   managedAssignment,
@@ -67,7 +67,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     return false;
   }
   const home = sharedHomeOf(context, { service: service.name, slot: task.index, run: from.spec.run });
-  const homeless = whyHomeless(home);
+  const homeless = whyNoNodeForData(home);
   const placed = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
   if (!placed.ok) {
     if (placed.reason) {

@@ -14,12 +14,13 @@ type AddressEntry = Entry<ServiceAddress>;
 /** Under which other names a service is reached: only within its stack. */
 export type Naming = Pick<ServiceAddress, 'stack' | 'aliases'>;
 
+/** The input of `decideAddresses`. */
 export interface AddressFacts {
   range: ServiceRange;
   /** Wall clock, ms. */
   nowMs: number;
   /** The time that is certainly over, ms: a wrong clock must not free a released address. */
-  provenMs: number;
+  confirmedNowMs: number;
   /** Names that need an address, with the lowest create_revision of the records that contain them. */
   names: ReadonlyMap<string, number>;
   /** Of services in a stack. */
@@ -33,6 +34,7 @@ export interface AddressFacts {
   unreadable: ReadonlyMap<string, number>;
 }
 
+/** The result of `decideAddresses`. */
 export interface AddressDecisions {
   creations: ServiceAddress[];
   releases: AddressEntry[];
@@ -45,6 +47,7 @@ export interface AddressDecisions {
 
 const dayMs = 86_400_000;
 
+/** Which address records to create, release, renew and delete. */
 export function decideAddresses(facts: AddressFacts): AddressDecisions {
   const decisions: AddressDecisions = { creations: [], releases: [], renewals: [], deletions: [], unaddressed: new Map() };
   const addressed = new Set<string>();
@@ -115,11 +118,11 @@ function preferred(range: ServiceRange, entries: readonly AddressEntry[]): Addre
   return usable.sort((a, b) => rank(a) - rank(b) || a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1))[0];
 }
 
-function retire({ nowMs, provenMs }: AddressFacts, entry: AddressEntry, { releases, deletions }: AddressDecisions): void {
+function retire({ nowMs, confirmedNowMs }: AddressFacts, entry: AddressEntry, { releases, deletions }: AddressDecisions): void {
   const releasedMs = parseTimestamp(entry.record.released_at ?? '');
   // A clock that was far ahead must not reserve the address for longer.
   if (releasedMs === undefined || releasedMs - nowMs > dayMs) releases.push(entry);
-  else if (provenMs - releasedMs >= dayMs) deletions.push(entry);
+  else if (confirmedNowMs - releasedMs >= dayMs) deletions.push(entry);
 }
 
 function create({ addresses, namings, range, unreadable }: AddressFacts, names: readonly string[], to: AddressDecisions): void {

@@ -22,7 +22,7 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
 }
 
 /** Undefined if the range is unknown. */
-export function factsOf(snapshot: ClusterSnapshot, provenMs: number): AddressFacts | undefined {
+export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): AddressFacts | undefined {
   const { tables, nowMs } = snapshot;
   if (!tables.meta) return undefined;
   const broken = [...tables.invalid.values()];
@@ -30,7 +30,7 @@ export function factsOf(snapshot: ClusterSnapshot, provenMs: number): AddressFac
   return {
     range: serviceRangeOf(tables.meta.record),
     nowMs,
-    provenMs,
+    confirmedNowMs,
     names: namesOf(tables),
     namings: new Map([...tables.services].flatMap(([name, { record }]) => (record.stack === undefined ? [] : [[name, namingOf(record)]]))),
     unreadableServices: new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : []))),

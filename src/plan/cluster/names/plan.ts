@@ -4,14 +4,15 @@
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { remove, replace } from '#plan/cluster/context.ts';
-import { provenMs } from '#plan/cluster/nodes/clock-skew.ts';
+import { confirmedNowMs } from '#plan/cluster/nodes/clock-skew.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import type { ClusterSnapshot } from '#plan/cluster/state/snapshot.ts';
 import { decideAddresses } from './addresses.ts';
 import { factsOf } from './facts.ts';
 
+/** The writes of address records, as one transaction for each service. */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
-  const facts = factsOf(snapshot, provenMs(snapshot));
+  const facts = factsOf(snapshot, confirmedNowMs(snapshot));
   if (!facts) return [];
   const { creations, releases, renewals, deletions } = decideAddresses(facts);
   const byName = new Map<string, ClusterAction>();

@@ -42,7 +42,7 @@ const silentMs = 2 * 3_600_000;
 /**
  * The current time, at most `silentMs` after the last heartbeat of a living node: a wrong clock here must not cause irreversible changes.
  */
-export function provenMs({ nowMs, tables }: ClusterSnapshot): number {
+export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
   let heardMs = Number.NEGATIVE_INFINITY;
   for (const [id, { record }] of tables.nodes)
     if (tables.liveness.has(id)) heardMs = Math.max(heardMs, parseTimestamp(record.last_heartbeat ?? '') ?? heardMs);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
-import { doublesWarning } from './disconnect.ts';
+import { duplicateInstancesWarning } from './disconnect.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
 function threeNodes(): ModelCluster {
@@ -153,11 +153,17 @@ test('stop_after_s and pre_stop of a service change without new instances, and c
 test('duplicates are possible if the stop may end only after the replacement has started', () => {
   const of = (disconnect: Service['disconnect'], more: Partial<Service> = {}): Service =>
     serviceOf('web', { drain_s: 5, run: { image: 'a', stop_timeout_s: 5 }, ...(disconnect && { disconnect }), ...more });
-  assert.equal(doublesWarning(of(undefined), 30), undefined);
-  assert.equal(doublesWarning(of({ replace_after_s: 100 }), 30), undefined, 'nothing is promised of one');
-  assert.equal(doublesWarning(of({ stop_after_s: 20 }), 30), undefined);
-  assert.match(doublesWarning(of({ stop_after_s: 21 }), 30) ?? '', /may run for 31 s .*after 30 s/);
-  assert.equal(doublesWarning(of({ stop_after_s: 90, replace_after_s: 100 }), 30), undefined);
-  assert.match(doublesWarning(of({ stop_after_s: 100, replace_after_s: 100 }), 30) ?? '', /^two copies of an instance may run at once/);
-  assert.match(doublesWarning(of({ stop_after_s: 90, replace_after_s: 100 }, { pre_stop: { path: '/x' } }), 30) ?? '', /pre_stop 10/);
+  assert.equal(duplicateInstancesWarning(of(undefined), 30), undefined);
+  assert.equal(duplicateInstancesWarning(of({ replace_after_s: 100 }), 30), undefined, 'nothing is promised of one');
+  assert.equal(duplicateInstancesWarning(of({ stop_after_s: 20 }), 30), undefined);
+  assert.match(duplicateInstancesWarning(of({ stop_after_s: 21 }), 30) ?? '', /may run for 31 s .*after 30 s/);
+  assert.equal(duplicateInstancesWarning(of({ stop_after_s: 90, replace_after_s: 100 }), 30), undefined);
+  assert.match(
+    duplicateInstancesWarning(of({ stop_after_s: 100, replace_after_s: 100 }), 30) ?? '',
+    /^two copies of an instance may run at once/,
+  );
+  assert.match(
+    duplicateInstancesWarning(of({ stop_after_s: 90, replace_after_s: 100 }, { pre_stop: { path: '/x' } }), 30) ?? '',
+    /pre_stop 10/,
+  );
 });

@@ -25,7 +25,7 @@ export function heldUntilMs(
  * Warns if two copies of an instance may run at once although the agent stops the old one: the stop must end before a replacement may
  * start. The time until the store notices the loss is not counted: it is the margin for late clocks and calls.
  */
-export function doublesWarning(service: Service, nodeGraceS: number): string | undefined {
+export function duplicateInstancesWarning(service: Service, nodeGraceS: number): string | undefined {
   const { replace_after_s: replaceS, stop_after_s: stopS } = service.disconnect ?? {};
   const run = runOf(service);
   if (stopS === undefined || !run) return undefined;

@@ -8,6 +8,7 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 
+/** An instance that keeps a draining node from being empty. */
 export interface LeftOver {
   service: string;
   instance: string;

@@ -14,6 +14,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapsho
  */
 export type NodeHealth = 'alive' | 'new' | 'doubt' | 'lost' | 'failed' | 'unknown';
 
+/** A node with the health that follows from its records and the clock. */
 export interface NodeView {
   id: string;
   /** Absent if the record is missing or broken. */
@@ -31,6 +32,7 @@ export interface NodeView {
   changesAtMs?: number;
 }
 
+/** The health of all nodes in one plan. */
 export interface NodeViews {
   get(id: string): NodeView;
   /** Nodes that have a valid record, by id. */
@@ -39,6 +41,7 @@ export interface NodeViews {
   lostCount: number;
 }
 
+/** The health of all nodes, and whether so many are lost that nothing may move. */
 export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings): NodeViews {
   const views = new Map<string, NodeView>();
   for (const id of [...snapshot.tables.nodes.keys()].sort()) views.set(id, viewNode(snapshot, invalid, timings, id));

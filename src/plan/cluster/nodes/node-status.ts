@@ -27,6 +27,7 @@ export const controllerConditions: ReadonlySet<string> = new Set([
 /** Marks within this time belong to the same loss: a leader may have written the first one late. */
 const sameLossMs = 10_000;
 
+/** Adds the changes of node records to the plan. Skips nodes that the cache knows as settled. */
 export function planNodes(context: PlanContext): void {
   const draining = new Set(context.nodes.known.filter((node) => node.intent === 'draining').map((node) => node.id));
   const left = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;

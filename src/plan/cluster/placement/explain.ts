@@ -12,6 +12,7 @@ export function lackText(context: PlanContext, filter: PlacementFilter, use: Nod
   return sentenceOf(filters[filter].explain(use, request, (node, at) => portUser(context, node, at)?.text));
 }
 
+/** What uses a port, for messages. */
 export interface PortUser {
   service: string;
   /** `web-0`, `an upstream of web`. */

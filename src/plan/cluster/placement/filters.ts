@@ -21,6 +21,7 @@ export interface Search {
 /** Names the user of a port, if a record shows it. */
 export type PortUsers = (use: NodeUse, at: PortAt) => string | undefined;
 
+/** A port at one address of a machine. */
 export interface PortAt {
   addr: string;
   port: number;

@@ -16,6 +16,7 @@ export interface SharedPorts {
   held: Map<string, Set<number>>;
 }
 
+/** What the instances on a node have allocated, including those that this plan adds. */
 export interface NodeUse {
   view: NodeView;
   node: Node;
@@ -33,6 +34,7 @@ export interface NodeUse {
   checkpoint: Checkpoint;
 }
 
+/** The allocations of all nodes in one plan. */
 export interface Fleet {
   uses: readonly NodeUse[];
   use(nodeId: string): NodeUse | undefined;

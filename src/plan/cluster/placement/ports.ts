@@ -9,11 +9,13 @@ import { Checkpoint } from './checkpoint.ts';
 
 const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
+/** Both ends are included. */
 export interface PortRange {
   from: number;
   to: number;
 }
 
+/** The used ports of one machine. A checkpoint can revert its changes. */
 export class MachinePorts {
   /** port → address → number of users. Records that were written by hand may share a port. */
   #used = new Map<number, Map<string, number>>();

@@ -3,6 +3,7 @@ import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
 
+/** The input of the placer for one instance. */
 export interface PlacementRequest {
   service: string;
   slot: number;
@@ -25,6 +26,7 @@ export interface PlacementRequest {
   isPatient: boolean;
 }
 
+/** The needs of an instance of this revision in this slot. */
 export function requestOf(
   service: Service,
   spec: ServiceRevision['spec'],

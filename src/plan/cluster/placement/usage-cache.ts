@@ -7,6 +7,7 @@ import type { Fleet } from './node-usage.ts';
 import type { NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterSnapshot } from '#plan/cluster/state/snapshot.ts';
 
+/** The usage of the cluster from the last plan. */
 export class UsageCache {
   #usage: ClusterUsage | undefined;
   /** `touched` of the tables that the usage is based on. */

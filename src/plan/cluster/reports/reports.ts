@@ -12,6 +12,7 @@ import { type IsTaken, withInstanceReport, withNodeReport } from './copy.ts';
 /** Pause between two copies of a heartbeat alone: the lease shows whether the agent is alive. */
 const heartbeatEveryMs = 300_000;
 
+/** The actions for the reports of these nodes. */
 export function planReports(tables: ClusterTables, nodeIds: Iterable<string>): ClusterAction[] {
   const actions: ClusterAction[] = [];
   for (const id of nodeIds) {

@@ -27,6 +27,7 @@ export function endInstance(context: PlanContext, view: InstanceView, reason: st
   }
 }
 
+/** The write that makes an agent drain an instance within `drainS` seconds. */
 export function drainAssignment(context: PlanContext, entry: Entry<Assignment>, drainS = entry.record.drain_s ?? drainOf({})): RecordWrite {
   const deadline = timestamp(context.snapshot.nowMs + 1000 * drainS);
   return replace(entry, { ...entry.record, desired: 'draining', drain_deadline: deadline, drain_s: drainS });

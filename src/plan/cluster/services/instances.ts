@@ -11,6 +11,7 @@ import { heldUntilMs } from '#plan/cluster/nodes/disconnect.ts';
 import { lacksEngine, type NodeView } from '#plan/cluster/nodes/node-health.ts';
 import { isSlow } from '#plan/shared/observed-instance.ts';
 
+/** An instance with its assignment and its node, and what follows from them. */
 export interface InstanceView {
   id: string;
   entry: Entry<ServiceInstance>;
@@ -51,6 +52,7 @@ export interface ServiceParts {
   broken: InvalidRecord[];
 }
 
+/** The instances and assignments of a service. `minReadyMs`: how long an instance must be ready to count as available. */
 export function partsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
   const { tables } = context.snapshot;
   const invalid = context.invalid.partsOf.get(name) ?? [];
@@ -118,6 +120,7 @@ function viewInstance(
 /** Time that an agent may need after a drain, to stop and remove the app. */
 const strandedAfterMs = 60_000;
 
+/** Whether an instance is long past the end of its drain, on a node that lacks the engine to stop it. */
 export function isStranded({ nowMs }: { nowMs: number }, node: Node | undefined, assignment: Assignment | undefined): boolean {
   const { drain_deadline: deadline, run } = assignment ?? {};
   if (deadline === undefined || !run || !node || !lacksEngine(node, driverOfRun(run))) return false;

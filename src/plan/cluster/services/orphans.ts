@@ -33,6 +33,7 @@ export function restoreOrphan(context: PlanContext, orphan: Entry<Assignment>): 
   else restoreDraining(context, orphan);
 }
 
+/** Deletes the assignment. For a node without an agent, the write fails if an agent has appeared meanwhile. */
 export function deleteOrphan(context: PlanContext, orphan: Entry<Assignment>): void {
   const node = context.nodes.get(orphan.record.node_id);
   const isAbsent = node.health === 'failed' || node.health === 'new';

@@ -25,6 +25,7 @@ function updateRevision(
 
 const keptRevisions = 10;
 
+/** The input for recording and deleting the revisions of a service. */
 export interface Recording {
   context: PlanContext;
   entry: Entry<Service>;

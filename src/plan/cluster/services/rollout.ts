@@ -11,6 +11,7 @@ import { type InstanceSpec, specOf } from './assignments.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;
 
+/** The result of `decideRollout`. */
 export interface RolloutDecision {
   rollout: RolloutState;
   /** The revision that the service requests. */
@@ -25,6 +26,7 @@ export interface RolloutDecision {
   deadlineMs: number | undefined;
 }
 
+/** The input of `decideRollout`. Times are ms since 1970. */
 export interface RolloutInput {
   service: Entry<Service>;
   revision: string;
@@ -43,6 +45,7 @@ export interface RolloutInput {
   isComplete: boolean;
 }
 
+/** The next state of the rollout, and the revision of new instances: the requested one, or the previous one after a failure. */
 export function decideRollout(input: RolloutInput): RolloutDecision {
   const rollout = afterProgress(input, afterRequest(input));
   const { revision } = input;

@@ -21,6 +21,7 @@ interface Checked {
 
 const current = new WeakMap<Entry<Assignment>, Checked>();
 
+/** Plans the assignments of all running instances of a service: writes missing ones again, and refreshes the others. */
 export function keepUpToDate(
   context: PlanContext,
   entry: Entry<Service>,

@@ -15,6 +15,7 @@ import { endRuns, forgetRuns, isHeldForRun } from '#plan/cluster/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';
 import { invalidCondition, invalidReason, type ServiceReport } from '#plan/cluster/status.ts';
 
+/** Plans a service without `run`: registers its instances with their agents, and ends those that PhotonCloud had started. */
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);

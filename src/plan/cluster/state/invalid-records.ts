@@ -1,6 +1,7 @@
 // Broken records by the node or service that they affect. A broken record is unknown, never absent.
 import type { InvalidRecord } from '#model/entry.ts';
 
+/** The result of `indexInvalid`. */
 export interface InvalidIndex {
   meta: InvalidRecord | undefined;
   nodes: ReadonlyMap<string, InvalidRecord>;
@@ -11,6 +12,7 @@ export interface InvalidIndex {
   partsOf: ReadonlyMap<string, InvalidRecord[]>;
 }
 
+/** Sorts the invalid records, given by their keys. */
 export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): InvalidIndex {
   const nodes = new Map<string, InvalidRecord>();
   const liveness = new Set<string>();

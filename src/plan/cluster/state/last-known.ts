@@ -4,9 +4,10 @@
 // The caller must: report every change of an instance or an assignment, one by one, in order.
 import type { Assignment, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
-import type { ClusterTables, Recall } from './snapshot.ts';
+import type { ClusterTables, LastKnown } from './snapshot.ts';
 
-export class Recalling implements Recall {
+/** Updated by the controller for each change of the tables. */
+export class LastKnownRecords implements LastKnown {
   readonly instances = new Map<string, ServiceInstance>();
   readonly assignments = new Map<string, Assignment>();
 

@@ -52,6 +52,7 @@ export interface ClusterTables {
   nameChanges: number;
 }
 
+/** Everything below `reports/ID/` that the planner reads. */
 export interface NodeReports {
   node: Entry<t.NodeReport> | undefined;
   /** By key. */
@@ -60,6 +61,7 @@ export interface NodeReports {
   readonly outputs: Map<string, JobOutputPlace>;
 }
 
+/** A report about an instance, valid or not. */
 export interface InstanceReportPlace {
   service: string;
   instanceId: string;
@@ -76,7 +78,7 @@ interface JobOutputPlace {
 }
 
 /** The last valid state of lost or broken records (last-known.ts). */
-export interface Recall {
+export interface LastKnown {
   /** By instance key. */
   readonly instances: ReadonlyMap<string, t.ServiceInstance>;
   /** By assignment key. */
@@ -86,6 +88,7 @@ export interface Recall {
 /** What a registry answered about the tag of an image: its digest, or why there is none. */
 export type ImageAnswer = { digest: string } | { problem: string };
 
+/** A cron expression and its IANA time zone. */
 export interface Schedule {
   cron: string;
   time_zone: string;
@@ -114,13 +117,14 @@ export interface ClusterMemory {
   /** Node → how far its clock is ahead, ms; 0 if it is right, absent if it is unknown. */
   readonly clockOffMs: ReadonlyMap<string, number>;
   /** The last valid state of lost or broken records. */
-  readonly recall: Recall;
+  readonly recall: LastKnown;
   /** What registries answered, by the key of the revision that needs the image. Absent if this program asks none. */
   readonly images?: ReadonlyMap<string, ImageAnswer>;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;
 }
 
+/** Everything that `planCluster` reads. */
 export interface ClusterSnapshot {
   /** Revision of the store that the tables show. */
   revision: number;
@@ -137,6 +141,7 @@ export interface ClusterSnapshot {
   memory: ClusterMemory;
 }
 
+/** Tables without records; `putParsed` fills them. */
 export function emptyTables(clusterId: string): ClusterTables {
   return {
     clusterId,

@@ -12,7 +12,7 @@ import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/cluster/cluster.ts';
 import { PlanCache } from '#plan/cluster/plan-cache.ts';
 import { planReports } from '#plan/cluster/reports/reports.ts';
-import { Recalling } from '#plan/cluster/state/last-known.ts';
+import { LastKnownRecords } from '#plan/cluster/state/last-known.ts';
 import {
   type ClusterMemory,
   type ClusterSnapshot,
@@ -51,7 +51,7 @@ export class ModelCluster {
   readonly avoidedPorts = new Map<string, Map<number, number>>();
   readonly ingressBehindSinceMs = new Map<string, number>();
   readonly clockOffMs = new Map<string, number>();
-  recall = new Recalling();
+  recall = new LastKnownRecords();
   /** Nodes whose agents are alive but do nothing. */
   readonly asleep = new Set<string>();
   /** Whether a new instance of a revision becomes ready. */

@@ -1,6 +1,7 @@
 // Decides which controllers a node asks for certificates, and in which order. Pure.
 import type { Controller } from '#model/generated.ts';
 
+/** The URLs of controllers that an agent knows, by their source. */
 export interface KnownApis {
   /** From the agent's configuration. */
   configured: readonly string[];

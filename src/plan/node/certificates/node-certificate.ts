@@ -8,6 +8,7 @@ import type { CertificateView, IdentityView, NodeSnapshot } from '#plan/node/sna
 
 export const identityKey = 'identity';
 
+/** Renews the node's certificate if it is old, revoked or from a previous CA. An expired one needs a new join. */
 export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   const certificate = identity?.certificate;

@@ -25,10 +25,12 @@ export function replaceAtMs({ revoked, superseded }: CertificateView): number | 
   return revoked ? (revoked.reissue ? revoked.replaceAtMs : undefined) : superseded?.replaceAtMs;
 }
 
+/** Whether a revoked or superseded certificate must be replaced now. */
 export function isReplaceDue(certificate: CertificateView, monotonicMs: number): boolean {
   return monotonicMs >= (replaceAtMs(certificate) ?? Number.POSITIVE_INFINITY);
 }
 
+/** The reason of the action that replaces a certificate. */
 export function whyReplaced({ revoked, superseded }: CertificateView): string {
   return revoked ? `its certificate is revoked: ${revoked.reason}` : `the cluster has a new signing CA: ${superseded?.by ?? ''}`;
 }

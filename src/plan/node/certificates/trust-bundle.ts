@@ -47,6 +47,7 @@ function isSame(one: readonly string[], other: readonly string[]): boolean {
 
 // ---------------------------------------------------------------- certificates of a previous CA
 
+/** Undefined if the certificate's issuer is the signing CA, or either is unknown. */
 export function supersededView(
   record: CertificateAuthorities | undefined,
   issuer: IssuerView | undefined,

@@ -116,6 +116,7 @@ export function isPublished(
   return hostPort !== undefined || !needsMesh(snapshot, assignment) || network?.bridge === undefined;
 }
 
+/** Where the node reaches an app. */
 export interface AppEndpoint {
   addr: string;
   port: number;

@@ -13,6 +13,7 @@ export const resolvConfKey = 'resolv-conf';
 
 type Seen = Pick<NodeSnapshot, 'names' | 'packetFilter'>;
 
+/** Writes the file if its content should change, and only while the store is trusted. */
 export function planResolvConf(snapshot: NodeSnapshot): Steps {
   const content = snapshot.trustLevel === 'trusted' ? contentOf(snapshot) : undefined;
   if (content === undefined || content === snapshot.packetFilter?.resolvConf.text) return { actions: [], blocked: [] };

@@ -7,7 +7,7 @@ import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { ProbeState } from '#plan/node/snapshot.ts';
 import type { CheckFailure, UnitCheck } from '#plan/shared/unit.ts';
 import { firstProbeState, runKey } from './health.ts';
-import { lastWords } from './last-words.ts';
+import { lastOutputLine } from './last-output.ts';
 
 /** The check that Docker runs in a new container; undefined if the agent probes the app from outside. */
 export function checkOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
@@ -49,5 +49,5 @@ export function probeStateOf(
 /** Why a health check by command failed, in words. */
 export function checkProblem({ exitCode, output }: CheckFailure): string {
   const what = exitCode === undefined ? 'the health check failed' : `the health check exited with code ${exitCode}`;
-  return `${what}: ${lastWords(output) || 'it printed nothing'}`;
+  return `${what}: ${lastOutputLine(output) || 'it printed nothing'}`;
 }

@@ -17,6 +17,7 @@ function starting(state: ProbeState, health: ResolvedHealth, nowMs: number): boo
   return !wasReady && nowMs - state.upSinceMs < health.start_period_s * 1000;
 }
 
+/** The state after one more probe: readiness changes only after enough equal results in a row. */
 export function afterProbe(
   state: ProbeState,
   result: { ok: true } | { ok: false; reason: string; timeoutMs?: number },

@@ -8,6 +8,7 @@ import { listens } from '#plan/node/job.ts';
 import { hostPort } from '#plan/node/service-addresses.ts';
 import { dockerDns } from '#plan/shared/unit.ts';
 
+/** One probe over the network. */
 export interface ProbeTarget extends AppEndpoint {
   type: 'http' | 'tcp' | 'grpc';
   path: string;
@@ -25,6 +26,7 @@ export interface CheckTarget {
   timeoutMs: number;
 }
 
+/** A socket at which an app listens. */
 export interface Listener {
   address: string;
   port: number;
@@ -34,6 +36,7 @@ interface ProbedApp extends ReachedApp {
   assignment: ReachedApp['assignment'] & Pick<Assignment, 'protocol'>;
 }
 
+/** Where the agent probes the app over the network; undefined if it has no address, or another kind of check. */
 export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: ResolvedHealth): ProbeTarget | undefined {
   const app = appEndpoint(work);
   const container = work.unit.known ? work.unit.value : undefined;
@@ -44,6 +47,7 @@ export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: Resolv
   return { type: probe, ...app, path, timeoutMs: timeout_s * 1000, ...(pid !== undefined && { pid }) };
 }
 
+/** The command that the agent itself runs as a health check; undefined if there is none. */
 export function checkTargetOf(
   { assignment, unit }: Pick<ReachedApp, 'unit'> & { assignment: Pick<Assignment, 'instance_id' | 'managed' | 'run'> },
   { command, timeout_s }: ResolvedHealth,

@@ -9,6 +9,7 @@ import { fullReference, referenceOf } from '#plan/shared/image.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import type { PulledImage, StoredImage, UnusedImage } from './view.ts';
 
+/** When a node removes images, from the agent's configuration. */
 export interface ImageSettings {
   remove: boolean;
   /** Hours since the last use after which an image goes. */
@@ -43,6 +44,7 @@ function repositoryOf(image: string): string {
   return fullReference(referenceOf(image).name);
 }
 
+/** The input of `unusedImages`. */
 export interface ImageFacts {
   pulled: readonly PulledImage[];
   stored: readonly StoredImage[];
@@ -78,6 +80,7 @@ function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number 
 
 const almostFullPercent = 90;
 
+/** Whether the disk is so full that unused images go early. */
 export function isAlmostFull(disk: DiskSpace): boolean {
   return usedPercent(disk) >= almostFullPercent;
 }

@@ -86,6 +86,7 @@ export function filterProblem({
   return view.value.conflict === undefined ? undefined : reasonOf('names_off', { range, network: view.value.conflict });
 }
 
+/** Writes the table and the hosts file if they differ from the desired ones; removes them from a deleted node. */
 export function planPacketFilter(snapshot: NodeSnapshot): Steps {
   const { packetFilter, trustLevel } = snapshot;
   const actions: NodeAction[] = [];

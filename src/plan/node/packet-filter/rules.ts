@@ -45,6 +45,7 @@ export interface LocalCaller {
   namesPort: number;
 }
 
+/** The input of `tableText`. */
 export interface FilterFacts {
   table: string;
   agentUid: number;
@@ -68,6 +69,7 @@ export const trustedUsers = 'trusted_users';
 /** Bit of the packet mark for local packets that may reach no private app. */
 const strangerMark = '0x08000000';
 
+/** A script that replaces the whole table in one transaction. */
 export function tableText(facts: FilterFacts): string {
   const { table } = facts;
   const body = [...setsOf(facts), ...isolationChains(facts), ...(facts.range === undefined ? [] : nameChains(facts, facts.range))];

@@ -1,5 +1,6 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
 
+/** The packet filter as the agent read it from the kernel. */
 export interface FilterView {
   /** The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it. */
   table: 'absent' | 'changed' | 'current';
@@ -11,6 +12,7 @@ export interface FilterView {
   conflict?: string;
 }
 
+/** Everything that `planPacketFilter` reads besides the instances. */
 export interface PacketFilterSnapshot {
   /** Unknown if this agent may not read it, or has no `nft`. */
   view: { known: true; value: FilterView } | { known: false; reason: string };

@@ -7,7 +7,7 @@ import { withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/cluster/services/ending.ts';
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
 import { type ManagedService, requestFor } from './managed-service.ts';
-import { type Occupant, type Slot, type SlotState, standInOf } from './slots.ts';
+import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
 import { hasRoom, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency } from './start.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
@@ -26,6 +26,7 @@ const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   empty: (pass, { number }) => start(pass, number, 'a replica is missing'),
 };
 
+/** Plans the next action of each slot. Surplus slots first release their place. */
 export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
   for (const { number, state } of slots) if (state === 'surplus') pass.managed.placer().dropSlot(number);
   for (const slot of inOrder(pass, slots)) actions[slot.state](pass, slot);
@@ -53,7 +54,7 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
   // Serving instances stay until their successor may start.
   if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number))) return;
   const stopsFirst = mustStopFirst(managed, living);
-  const standIn = standInOf(living);
+  const standIn = servingInstanceOf(living);
   for (const { cause, state, view } of living) {
     // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their successor needs.
     if (view !== standIn && standIn) stop(pass, view, `${standIn.id} fills the same slot`);

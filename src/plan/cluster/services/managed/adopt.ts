@@ -12,6 +12,7 @@ import { sameJson } from '#model/json.ts';
 import { appAddressOf, type InstanceSpec, managedAssignment, takeExtraPorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
 import type { InstanceView, ServiceParts } from '#plan/cluster/services/instances.ts';
 
+/** The decision about one manual instance. */
 export interface Adoption {
   view: InstanceView;
   /** The adopted record; absent if the instance can't be adopted. */
@@ -21,6 +22,7 @@ export interface Adoption {
   blocked?: BlockedSlot;
 }
 
+/** Decides for each manual instance whether it can be adopted. `writeAdoptions` adds the result to the plan. */
 export function adoptManual(context: PlanContext, target: InstanceSpec, { instances }: ServiceParts): Adoption[] {
   const manual = instances.filter(isManual);
   if (manual.length === 0) return [];
@@ -42,6 +44,7 @@ export function withAdopted(parts: ServiceParts, adoptions: readonly Adoption[])
   return { ...parts, instances: parts.instances.map((view) => adopted.get(view) ?? view) };
 }
 
+/** Adds one action for each possible adoption. */
 export function writeAdoptions(context: PlanContext, adoptions: readonly Adoption[]): void {
   for (const { view, writes } of adoptions)
     if (writes.length > 0)

@@ -4,6 +4,7 @@
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
 import type { ManagedService } from './managed-service.ts';
 
+/** The disruption budget that is left in this pass. */
 export interface Budget {
   /** Instances that may still start. */
   starts: number;
@@ -13,6 +14,7 @@ export interface Budget {
   available: number;
 }
 
+/** The disruption budget at the start of a pass, from `max_surge` and `max_unavailable`. */
 export function budgetOf({ replicas, room, running, update }: ManagedService): Budget {
   const least = replicas - update.max_unavailable;
   const spare = (counts: (view: InstanceView) => boolean): number => running.filter(counts).length - least;

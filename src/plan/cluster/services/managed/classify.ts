@@ -22,6 +22,7 @@ import { isBound, type ManagedService, requestFor } from './managed-service.ts';
  */
 export type InstanceState = 'current' | 'outdated' | 'misplaced' | 'unstartable' | 'dead';
 
+/** The result of `classifyInstance`. */
 export interface Classified {
   state: InstanceState;
   /** Why another instance replaces it; empty if none does. */
@@ -32,6 +33,7 @@ export interface Classified {
 
 const current: Classified = { state: 'current', cause: '' };
 
+/** Whether an instance stays or is replaced, and why. */
 export function classifyInstance(managed: ManagedService, view: InstanceView): Classified {
   if (view.staysAsIs) return current;
   const { entry: node, health, id } = view.node;

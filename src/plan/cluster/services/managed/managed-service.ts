@@ -16,6 +16,7 @@ import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/clu
 import { imageOfRevision, type RevisionImage } from '#plan/cluster/services/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/cluster/services/rollout.ts';
 
+/** The result of `observeService`. */
 export interface ManagedService {
   context: PlanContext;
   entry: Entry<Service>;
@@ -38,6 +39,7 @@ export interface ManagedService {
   dependency(): Explained<'waiting_for_dependency'> | undefined;
 }
 
+/** Collects what the three steps of `planManaged` read. */
 export function observeService(context: PlanContext, entry: Entry<Service>): ManagedService {
   const service = entry.record;
   const update = updateOf(service);

@@ -18,6 +18,7 @@ import { classifySlots } from './slots.ts';
 import { type Pass, reportDrain } from './start.ts';
 import { keepUpToDate } from '#plan/cluster/services/sync-assignments.ts';
 
+/** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const managed = observeService(context, entry);
   if (!managed.image) {

@@ -4,6 +4,7 @@ import { explain } from '#model/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/cluster/status.ts';
 import type { ManagedService } from './managed-service.ts';
 
+/** The status of the service. Also adds what blocks it, and its timers, to the plan. */
 export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
   const { adoptions, context, decision, entry, replicas, running } = managed;
   const { revision, rollout } = decision;

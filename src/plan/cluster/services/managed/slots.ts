@@ -10,6 +10,7 @@ import { type Classified, classifyInstance } from './classify.ts';
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
 import type { ManagedService } from './managed-service.ts';
 
+/** An instance in a slot. */
 export interface Occupant extends Pick<Classified, 'cause' | 'state'> {
   view: InstanceView;
 }
@@ -21,6 +22,7 @@ export interface Occupant extends Pick<Classified, 'cause' | 'state'> {
  */
 export type SlotState = 'surplus' | 'filled' | 'unknown' | 'unreported' | 'needsSuccessor' | 'empty';
 
+/** One of the numbered replicas of a service, with the instances in it. */
 export interface Slot {
   number: number;
   state: SlotState;
@@ -30,6 +32,7 @@ export interface Slot {
   filler?: InstanceView;
 }
 
+/** The result of `classifySlots`. */
 export interface Classification {
   /** In the order of the actions on them. */
   slots: Slot[];
@@ -136,7 +139,7 @@ function fillerOf(occupants: readonly Occupant[]): InstanceView | undefined {
 }
 
 /** The instance that serves a slot until its successor does: an available one, else a ready one, else one that may serve. */
-export function standInOf(living: readonly Occupant[]): InstanceView | undefined {
+export function servingInstanceOf(living: readonly Occupant[]): InstanceView | undefined {
   return living
     .map(({ view }) => view)
     .sort(

@@ -8,7 +8,7 @@ import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
-import { dataHomeOf, whyHomeless, volumeWrites } from '#plan/volumes/placement.ts';
+import { dataHomeOf, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
 import type { SharedHome } from '#plan/volumes/shared.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -71,6 +71,7 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
+/** Whether `after` blocks the start of a slot; if so, records the reason. */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
   const dependency = managed.dependency();
   if (dependency) blocked.push({ slot, ...dependency });
@@ -90,7 +91,7 @@ function homeFor({ context, decision, parts, service }: ManagedService, slot: nu
 export function waitsForData(pass: Pass, slot: number): boolean {
   const { blocked, managed } = pass;
   const home = homeFor(managed, slot);
-  const homeless = whyHomeless(home);
+  const homeless = whyNoNodeForData(home);
   if (homeless) blocked.push({ slot, ...homeless });
   const tie = tieOf(home, undefined);
   // On the node of the instance that ends, its room becomes free.
@@ -101,7 +102,7 @@ export function waitsForData(pass: Pass, slot: number): boolean {
 /** Whether the record of the revision is unreadable, or the node with the data is unknown. */
 function lacksRecord({ blocked, managed }: Pass, slot: number, home: SharedHome | undefined): boolean {
   const { context, decision, service } = managed;
-  const homeless = whyHomeless(home);
+  const homeless = whyNoNodeForData(home);
   if (homeless) blocked.push({ slot, ...homeless });
   else if (decision.unreadable !== undefined) {
     const key = context.key('revision', service.name, decision.unreadable);

@@ -109,6 +109,7 @@ export function undoTarget(
   });
 }
 
+/** The result of `undoRollout`. */
 export interface Undone extends Changed {
   /** The revision that the service returns to. */
   target: ServiceRevision;

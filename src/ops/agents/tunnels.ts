@@ -22,6 +22,7 @@ export interface TunnelDestination {
   service_port?: number;
 }
 
+/** The app and the ports that a person wants to reach. */
 export interface TunnelInput {
   /** SERVICE or INSTANCE. */
   subject: string;

@@ -92,12 +92,14 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
 
 type Fields = Record<string, unknown>;
 
+/** The record that a document leads to. */
 export interface Desired {
   record: AnyRecord;
   /** Notes for the operator: fields of the document that are ignored. */
   notes: string[];
 }
 
+/** What a write needs besides the document and the current record. */
 export interface WriteFacts {
   /** Wall clock, ms. Becomes the `updated_at` of a changed policy. */
   nowMs: number;

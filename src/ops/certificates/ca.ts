@@ -107,6 +107,7 @@ function replaceRecord(
   return commitAudited(context, { writes: [{ key, value: encodeRecord(next), expect: modRevision }] }, caAuditEntries(record, next));
 }
 
+/** The cluster's CAs, and the state of their rotation. */
 export interface CaStatus {
   /** Id of the issuing CA that signs; absent if none does. */
   signing?: string;

@@ -49,6 +49,7 @@ function certificatesNamed(held: readonly InventoryEntry[], name: string, cluste
 /** The certificate of a holder, or of a CA with its state in the cluster. */
 export type ListedCertificate = Omit<InventoryEntry, 'state' | 'previous'> & { state: string; previous?: boolean };
 
+/** Selects the certificates to list. */
 export interface CertificateFilter {
   /** Only certificates that expire within this time. */
   expiringMs?: number | undefined;

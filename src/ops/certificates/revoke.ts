@@ -28,6 +28,7 @@ export interface CertificateSelector {
   fingerprint?: string | undefined;
 }
 
+/** The result of a revocation or renewal. */
 export interface CertificatesChanged {
   /** The selection, as in audit records. */
   holder: string;
@@ -36,6 +37,7 @@ export interface CertificatesChanged {
   certificates: RevokedCertificate[];
 }
 
+/** The result of a renewal. */
 export interface CertificatesRenewed extends CertificatesChanged {
   /** When the old certificates end. Absent if all were revoked already, and their owners only get new ones again. */
   revoked_from?: string;

@@ -21,6 +21,7 @@ import type { WaitEvent, WaitResult } from '#ops/wait/rows.ts';
 /** Writes in one transaction; leaves room for their audit records. */
 const mostAtOnce = 100;
 
+/** The result of deleting a node. */
 export interface NodeDeleted {
   kind: 'node';
   id: string;

@@ -43,6 +43,7 @@ export async function uncordonNode(context: OpContext, { node }: { node: string 
   return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'active'));
 }
 
+/** The result of starting a drain, which the controller then carries out. */
 export interface DrainStarted extends Changed {
   warnings?: string[];
 }

@@ -12,6 +12,7 @@ import { findJoinTarget, grantFields, type NewNodeOptions, readClaimedNode } fro
 import { idOf } from '#ops/records/kinds.ts';
 import { longestDurationMs } from '#model/duration.ts';
 
+/** What a new token allows. */
 export interface TokenOptions extends NewNodeOptions {
   /** How long the token is valid. */
   ttlMs: number;
@@ -19,6 +20,7 @@ export interface TokenOptions extends NewNodeOptions {
   uses: number;
 }
 
+/** A new token. Only this result has its secret. */
 export interface CreatedToken {
   token_id: string;
   /** `ID.SECRET`. The store has only a hash of the secret. */

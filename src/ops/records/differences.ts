@@ -2,6 +2,7 @@
 import { isObject, ownField, sameJson } from '#model/json.ts';
 import { childPath, show } from '#model/validation/problem.ts';
 
+/** One field that differs. */
 export interface Difference {
   /** JSON path. */
   path: string;

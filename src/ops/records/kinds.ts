@@ -40,6 +40,7 @@ export function isJobName(name: unknown): boolean {
   return typeof name === 'string' && /^jobs?$/i.test(name);
 }
 
+/** Whether operators write the records of this kind. */
 export function isOperatorKind(kind: Kind): boolean {
   return kinds[kind].operator;
 }

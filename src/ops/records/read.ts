@@ -73,6 +73,7 @@ export async function findRecords(context: OpContext, kind: Kind, ids: readonly 
   throw notFound(context, kind, ids, all);
 }
 
+/** The `not_found` error for a record, with the nearest id among `among`. */
 export function notFound({ clusterId }: OpContext, kind: Kind, ids: readonly string[], among: readonly Found[]): PhotonError {
   // An incomplete id is the first part of an id, or the last one.
   const known = among.map(idsOfFound).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
@@ -82,10 +83,12 @@ export function notFound({ clusterId }: OpContext, kind: Kind, ids: readonly str
   });
 }
 
+/** The kind of a record, valid or not. */
 export function kindOfFound(found: Found): Kind {
   return found.ok ? found.kind : found.invalid.kind;
 }
 
+/** The ids in a record's key, in their order. */
 export function idsOfFound(found: Found): string[] {
   return Object.values(found.ok ? found.ids : found.invalid.ids);
 }
@@ -120,6 +123,7 @@ export function invalidDocument({ kind, key, modRevision, problems, text }: Inva
   return { kind: documentKind(kind), key, invalid: true, problems, ...(text !== undefined && { text }), mod_revision: modRevision };
 }
 
+/** The document of a record, valid or not. */
 export function printable(found: Found): Record<string, unknown> {
   return found.ok ? documentOf(found.kind, found.entry) : invalidDocument(found.invalid);
 }

@@ -5,12 +5,14 @@ import { type About, adviceOn } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
 import { type ExplainedReason, reasonIn } from '#plan/why/explained-reason.ts';
 
+/** A service to wait for. */
 export interface Target {
   service: string;
   /** mod_revision of the write to wait for. */
   modRevision: number;
 }
 
+/** The records of a service now. */
 export interface Observed {
   /** mod_revision of the Service now; undefined if it is deleted. */
   service: number | undefined;
@@ -24,6 +26,7 @@ export interface Observed {
   unreadable: number;
 }
 
+/** The state of one thing to wait for. */
 export interface Progress {
   state: 'waiting' | 'done' | 'failed';
   /** One line without the service's name. */

@@ -23,6 +23,7 @@ export interface Rows {
 /** `progress` has every row, in the same order each time. */
 export type WaitEvent = { type: 'progress'; rows: (Progress & { name: string })[] } | StoreEvent;
 
+/** How a wait ended. */
 export interface WaitResult {
   outcome: 'done' | 'failed' | 'timed_out' | 'interrupted';
   /** The first row that failed, else the first that still waits. */

@@ -35,6 +35,7 @@ interface Source extends LogSource {
   next: { event: OutputEvent; taken: () => void } | undefined;
 }
 
+/** Merges the lines of several instances by their time. */
 export class LogMerger {
   readonly #sources = new Set<Source>();
   readonly #reports: ReadingEvent[] = [];

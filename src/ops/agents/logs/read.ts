@@ -12,6 +12,7 @@ import type { LogSubject } from '#plan/logs/subjects.ts';
 import { type LogEvent, LogMerger } from './merger.ts';
 import { LogReader } from './reader.ts';
 
+/** Selects the instances and the lines. */
 export interface LogsInput {
   /** Each is SERVICE, INSTANCE, job-run/JOB/RUN or node/ID. */
   subjects: readonly string[];

@@ -14,6 +14,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
 import type { LogMerger, MergerInput } from './merger.ts';
 
+/** What a reader reads, and through which agents. */
 export interface ReaderOptions {
   /** Its signal ends the reading. */
   context: OpContext;

@@ -15,6 +15,7 @@ import { bytesText } from '#model/bytes.ts';
 import { checkExists } from '#ops/records/read.ts';
 import { readVolumes, rowsNamed, type Volumes } from './read.ts';
 
+/** Selects the volume, and confirms its deletion. */
 export interface DeleteVolumeInput {
   name: string;
   /** Only on this node. */
@@ -23,6 +24,7 @@ export interface DeleteVolumeInput {
   force?: boolean | undefined;
 }
 
+/** One copy of a volume that was deleted. */
 export interface DeletedVolume {
   volume: string;
   node_id: string;

@@ -12,6 +12,7 @@ import { readSnapshot } from '#ops/records/snapshot.ts';
 /** Why some sizes are absent: a node did not answer, or its agent is still `measuring`. */
 export type VolumeEvent = UnansweredEvent | { type: 'measuring'; message: string };
 
+/** The volumes of a cluster, with the records that they were read from. */
 export interface Volumes {
   rows: VolumeRow[];
   tables: ClusterTables;

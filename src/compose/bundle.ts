@@ -1,5 +1,6 @@
 // Packs compose files and everything that they use into plain data, and converts this data without a disk.
-// Guarantees: a bundle has only the files, contents and variables that the conversion reads.
+// Guarantees: a bundle has only the files, contents and variables that the conversion reads. Files with variables, such as .env,
+// are included whole.
 import { PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';

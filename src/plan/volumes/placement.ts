@@ -73,7 +73,8 @@ export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: 
 export function whyNoNodeForData(home: SharedHome | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
   if (!home || !('unreadable' in home)) return undefined;
-  const problem = 'is invalid, so the node with the data is unknown (to start without the data, delete the record)';
+  const problem =
+    'is invalid, so the node with the data is unknown (to start without the data: photoncloud-ctl volume release SERVICE/SLOT)';
   return explain('invalid_record', { key: home.unreadable, problem });
 }
 

@@ -195,7 +195,7 @@ test('init prepares the certificates of an etcd, and then creates the cluster in
   try {
     const first = await init();
     assert.equal(first.code, 1);
-    assert.match(first.out, /key of the root .*\netcd at https:\S+ does not use TLS yet\n.*\/etc\/etcd\/tls/);
+    assert.match(first.out, /key of the root .*\nthe store at https:\S+ does not use TLS yet\n.*\/etc\/etcd\/tls/);
     const flags = [...first.out.matchAll(/^ {4}(--\S+)$/gm)].map(([, flag = '']) =>
       flag.replace('/etc/etcd/tls', join(files, '127.0.0.1')),
     );

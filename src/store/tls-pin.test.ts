@@ -161,5 +161,5 @@ test('photoncloud-ctl uses no plaintext after TLS, whatever its flags say, and n
   await saveAuthorities(join(dir, 'ca'), certificates.authorities);
   // A new store of the same cluster can still get its certificates.
   const prepared = await ctl('--endpoints', other.url, 'store', 'secure', '--dry-run', '--ca-dir', join(dir, 'ca'));
-  assert.match(prepared.out, /^photoncloud-chainfire at https:\S+ does not use TLS yet\n/);
+  assert.match(prepared.out, /^the store at https:\S+ does not use TLS yet\n/);
 });

@@ -57,9 +57,9 @@ export async function prepareMembers(
 ): Promise<number> {
   const { terminal } = context;
   // A store that accepts no certificate of the cluster can't be asked. The embedded store takes etcd's flags too.
-  const name = access ? nameOfStore(await access.members()) : 'etcd';
+  const name = access ? nameOfStore(await access.members()) : undefined;
   // The embedded store finds its files itself.
-  const memberDir = named ?? (name === 'etcd' ? '/etc/etcd/tls' : undefined);
+  const memberDir = named ?? ((name ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
   const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
   const lacking = members.map((member) => ({ member, lacks: lacksOf(member, storeCa) })).filter(({ lacks }) => lacks.length > 0);
   const instructions = lacking.map(({ member, lacks }) => ({
@@ -71,9 +71,9 @@ export async function prepareMembers(
   if (!dryRun) for (const host of new Set(lacking.map(({ member }) => member.host))) await writeMemberFiles(join(out, host), host, storeCa);
   printResult(context, { secured: false, members: instructions }, () => {
     for (const { endpoint, lacks, files, flags } of instructions) {
-      terminal.out(`${name} at ${endpoint} ${lacks.join(', and ')}\n`);
+      terminal.out(`${name ?? 'the store'} at ${endpoint} ${lacks.join(', and ')}\n`);
       terminal.out(
-        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name}, and set these flags:\n`,
+        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name ?? 'the store'}, and set these flags:\n`,
       );
       for (const flag of flags) terminal.out(`    ${flag}\n`);
     }

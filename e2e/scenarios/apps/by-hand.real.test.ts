@@ -270,7 +270,7 @@ const reversed = (value: unknown): unknown => {
 };
 
 test('reordered keys and explicit defaults change neither digest nor diff, and restart nothing', async () => {
-  const service = serviceOf('same', {}, { env: { A: '1', B: '2', C: '3' } });
+  const service = serviceOf('same', {}, { env: { A: '1', B: '2', C: '3' }, stop_timeout_s: undefined });
   await apply(cluster, service);
   const [instance] = await readyInstances(cluster, 'same', 1);
   const life = await lifeOf(engine, cluster, 'same');

@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { availableParallelism, hostname, totalmem } from 'node:os';
 import type { MachineAddresses, MachineFacts } from '#agent/interfaces.ts';
+import { isLoopback } from '#model/address.ts';
 
 async function firstLine(path: string): Promise<string | undefined> {
   try {
@@ -28,7 +29,6 @@ export async function machineFacts(): Promise<MachineFacts> {
   };
 }
 
-const loopback = /^(127\.|::1$|::ffff:127\.)/;
 /** An address for documentation (RFC 5737). The route to it is the default route. */
 const anywhere = '192.0.2.1';
 
@@ -48,7 +48,7 @@ function addressTowards(address: string): Promise<string | undefined> {
 
 /** The address at which other machines reach this one. If the controller runs here too, the default route determines it. */
 export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
-  const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !loopback.test(towardsController);
+  const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
   return isOutward ? towardsController : addressTowards(anywhere);
 }
 
@@ -67,7 +67,7 @@ export const machineAddresses: MachineAddresses = {
   async towards(hosts) {
     for (const host of [...hosts, anywhere]) {
       const address = await addressTowards(host);
-      if (address !== undefined && !loopback.test(address)) return address;
+      if (address !== undefined && !isLoopback(address)) return address;
     }
     return undefined;
   },

@@ -1,7 +1,7 @@
 // What each client uses of the server, over all its connections: a client is a certificate's user at an address, or an address.
 // Guarantees: a client that reaches a limit is refused, and others are not affected.
 import { systemClock } from '#platform/time/clock.ts';
-import { networkOf } from '#model/address.ts';
+import { senderOf } from '#model/address.ts';
 import { Backlog } from '#http2/backlog.ts';
 
 export interface ClientLimits {
@@ -57,7 +57,7 @@ export class Clients {
   /** Counts a connection. Undefined if the client has too many. The caller must call the returned function when the connection ends. */
   connect(address: string, certificateNames: readonly string[]): { client: Client; leave: () => void } | undefined {
     // Sidecars of all nodes share a user.
-    const id = `${certificateNames[0] ?? ''} ${networkOf(address)}`;
+    const id = `${certificateNames[0] ?? ''} ${senderOf(address)}`;
     const client = this.#known.get(id) ?? new Client(this.#limits);
     if (client.connections >= maxConnections) return undefined;
     client.connections++;

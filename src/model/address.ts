@@ -34,23 +34,66 @@ export function isIp(text: string): boolean {
   return text.includes(':') ? isIpv6(text) : isIpv4(text);
 }
 
-/** The network that one machine can use alone: an IPv4 address, or the first 64 bits of an IPv6 address. */
-export function networkOf(ip: string): string {
-  const address = ip.replace(/^::ffff:(?=[0-9.]+$)/i, '');
-  if (!address.includes(':')) return address;
-  const [before = [], after = []] = address.split('::').map((side) => (side === '' ? [] : side.split(':')));
-  const zeros = Array.from({ length: 8 - before.length - after.length }, () => '0');
-  return [...before, ...zeros, ...after].slice(0, 4).join(':');
+/** The eight numbers of a valid IPv6 address. */
+function groupsOf(ipv6: string): number[] {
+  const numbersOf = (part: string): number[] =>
+    part.includes('.') ? [Math.floor(numberOfAddress(part) / 65_536), numberOfAddress(part) % 65_536] : [Number.parseInt(part, 16)];
+  const [head = [], tail = []] = ipv6.split('::').map((side) => (side === '' ? [] : side.split(':').flatMap(numbersOf)));
+  return [...head, ...Array<number>(8 - head.length - tail.length).fill(0), ...tail];
 }
 
-/** Whether the address is the unspecified one: 0.0.0.0 or ::. */
+const hexOf = (groups: readonly number[]): string => groups.map((group) => group.toString(16)).join(':');
+
+/**
+ * The one spelling of an address, for comparisons: dotted decimal for IPv4, also if it is mapped into IPv6, and RFC 5952 for IPv6.
+ * Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1` and zones mean.
+ */
+export function normalizedIp(text: string): string | undefined {
+  if (!isIpv6(text)) return isIpv4(text) ? text : undefined;
+  const groups = groupsOf(text);
+  const [high = 0, low = 0] = groups.slice(6);
+  if (hexOf(groups.slice(0, 6)) === '0:0:0:0:0:ffff') return addressOfNumber(high * 65_536 + low);
+  const zerosFrom = groups.map((_, at) => [...groups.slice(at), 1].findIndex((group) => group !== 0));
+  const longest = Math.max(...zerosFrom);
+  const at = zerosFrom.indexOf(longest);
+  return longest < 2 ? hexOf(groups) : `${hexOf(groups.slice(0, at))}::${hexOf(groups.slice(at + longest))}`;
+}
+
+/** Only `unicast` means the same machine to every caller. A connection to `unspecified` reaches the caller's own loopback. */
+export type AddressKind = 'unicast' | 'loopback' | 'unspecified' | 'link_local' | 'multicast' | 'reserved' | 'invalid';
+
+/** What an address is, in any spelling; `invalid` if `isIp` refuses the text. To allow an address, compare with `unicast`. */
+export function addressKindOf(text: string): AddressKind {
+  const ip = normalizedIp(text);
+  if (ip === undefined) return 'invalid';
+  if (ip === '0.0.0.0' || ip === '::') return 'unspecified';
+  if (ip === '::1' || ip.startsWith('127.')) return 'loopback';
+  return ip.includes(':') ? kindOfIpv6(ip) : kindOfIpv4(ip);
+}
+
+function kindOfIpv4(ip: string): AddressKind {
+  const first = Number.parseInt(ip);
+  if (ip.startsWith('169.254.')) return 'link_local';
+  if (first === 0 || first >= 240) return 'reserved';
+  return first >= 224 ? 'multicast' : 'unicast';
+}
+
+function kindOfIpv6(ip: string): AddressKind {
+  const [first = 0] = groupsOf(ip);
+  if (first >= 0xff00) return 'multicast';
+  if (first >= 0xfe80 && first < 0xfec0) return 'link_local';
+  // 2000::/3 and fc00::/7. Some of the other networks are translated to IPv4 addresses, such as 64:ff9b::/96.
+  return first >> 13 === 1 || first >> 9 === 0x7e ? 'unicast' : 'reserved';
+}
+
+/** Whether the address is the unspecified one, in any spelling: 0.0.0.0 or ::. */
 export function isUnspecified(ip: string): boolean {
-  return ip.includes(':') ? /^[0:.]*$/.test(ip) : ip === '0.0.0.0';
+  return addressKindOf(ip) === 'unspecified';
 }
 
-/** Whether the address is a loopback address: 127.0.0.0/8 or ::1. */
+/** Whether the address is a loopback address, in any spelling: 127.0.0.0/8 or ::1. */
 export function isLoopback(ip: string): boolean {
-  return ip === '::1' || (isIpv4(ip) && ip.startsWith('127.'));
+  return addressKindOf(ip) === 'loopback';
 }
 
 /** Whether a host name, as in a URL, is this machine's loopback address. */
@@ -59,14 +102,9 @@ export function isLocalHost(host: string): boolean {
 }
 
 /** What one sender controls: an IPv4 address, or the /64 network of an IPv6 address, of which a machine can use every address. */
-export function senderOf(ip: string): string {
-  const mapped = ip.replace(/^::ffff:(?=[0-9.]+$)|%.*$/gi, '');
-  if (!isIpv6(mapped)) return mapped;
-  const [head = [], tail] = mapped.split('::').map((side) => (side === '' ? [] : side.split(':')));
-  const zeros = Array<string>(8 - head.length - (tail?.length ?? 0)).fill('0');
-  const groups = tail === undefined ? head : [...head, ...zeros, ...tail];
-  const network = groups.slice(0, 4).map((group) => Number.parseInt(group, 16).toString(16));
-  return `${network.join(':')}::/64`;
+export function senderOf(remote: string): string {
+  const ip = normalizedIp(remote.replace(/%.*$/, '')) ?? remote;
+  return isIpv6(ip) ? `${hexOf(groupsOf(ip).slice(0, 4))}::/64` : ip;
 }
 
 /** What a caller reaches: a service at its main port, or at one of its extra ports. */

@@ -1,5 +1,6 @@
 // Decides where an app is probed, and explains why its probe failed. Pure.
 // Guarantees: an app is probed where its sidecar reaches it. Messages name only listeners that were found.
+import { isLoopback } from '#model/address.ts';
 import type { ResolvedHealth } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
@@ -56,8 +57,6 @@ export function checkTargetOf(
   if (!command || !unit.known || !driver || abilitiesOf({ driver }).schedulesChecks) return undefined;
   return { type: 'command', driver, instance: assignment.instance_id, command, timeoutMs: timeout_s * 1000 };
 }
-
-const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
 
 /** Why the app's listener is unreachable from outside its container; undefined if it is reachable, or if no listener was found. */
 export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {

@@ -117,13 +117,17 @@ export function updateOf(service: Pick<t.Service, 'extra_ports' | 'update' | 'ru
   };
 }
 
+/** The capabilities that Docker gives every container. They need no grant. */
+export const dockerCapabilities: readonly string[] =
+  'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ');
+
 /** What a container may do in addition if it starts as root: entrypoints prepare their directories and change their user. */
 export const standardCapabilities: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID'];
 
 type GivenSandbox = NonNullable<t.Run['sandbox']>;
 type Sandbox = Required<Omit<GivenSandbox, 'strict'>> & Pick<GivenSandbox, 'strict'>;
 type GivenVolume = NonNullable<t.Run['volumes']>[number];
-type Volume = Required<Omit<GivenVolume, 'local'>> & Pick<GivenVolume, 'local'>;
+type Volume = Required<Omit<GivenVolume, 'external' | 'local'>> & Pick<GivenVolume, 'external' | 'local'>;
 
 /** Stops an app if neither its service nor its image names a signal. */
 export const defaultStopSignal = 'SIGTERM';
@@ -142,13 +146,26 @@ export interface ResolvedRun extends t.Run {
 /** Fields without a default that only containers have. */
 export type ContainerOptions = Pick<
   t.Run,
-  'extra_hosts' | 'gpus' | 'group_add' | 'init' | 'ipv6' | 'labels' | 'shm_bytes' | 'sysctls' | 'tmpfs' | 'ulimits' | 'working_dir'
+  | 'extra_hosts'
+  | 'gpus'
+  | 'group_add'
+  | 'init'
+  | 'ipv6'
+  | 'labels'
+  | 'network'
+  | 'pid'
+  | 'privileged'
+  | 'shm_bytes'
+  | 'sysctls'
+  | 'tmpfs'
+  | 'ulimits'
+  | 'working_dir'
 > & { devices?: Required<NonNullable<t.Run['devices']>[number]>[]; files?: Required<NonNullable<t.Run['files']>[number]>[] };
 
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, ipv6, labels, shm_bytes, sysctls } = run;
-  const { tmpfs = [], ulimits = [], working_dir } = run;
+  const { network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
     devices: sorted(devices, ({ source, target = source }) => target).map(({ source, target = source }) => ({ source, target })),
@@ -159,6 +176,9 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     init,
     ipv6,
     labels,
+    network,
+    pid,
+    privileged,
     shm_bytes,
     sysctls,
     tmpfs: sorted(tmpfs, ({ path }) => path).map(({ path, size_bytes }) => ({ path, ...(size_bytes !== undefined && { size_bytes }) })),
@@ -187,11 +207,12 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.env_file !== undefined && { env_file: run.env_file }),
     secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
     ...(run.user !== undefined && { user: run.user }),
-    volumes: (run.volumes ?? []).map(({ local, read_only, source, target }) => ({
+    volumes: (run.volumes ?? []).map(({ external, local, read_only, source, target }) => ({
       source,
       target,
       read_only: read_only ?? false,
       ...(local === false && { local }),
+      ...(external && { external }),
     })),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),

@@ -2,7 +2,7 @@
 // Guarantees: values that are equal as JSON have the same canonical text, whatever the order of their keys.
 import { createHash } from 'node:crypto';
 import { extraPortsOf, healthOf, resolveRun } from './defaults.ts';
-import type { Service } from './generated.ts';
+import type { Run, Service } from './generated.ts';
 import { isObject } from './json.ts';
 
 /** JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
@@ -31,16 +31,10 @@ export function revisionOf(
   service: Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'resources' | 'restart' | 'health'>,
 ): string | undefined {
   if (!service.run) return undefined;
-  const run = resolveRun(service.run);
   const { http, grpc, tcp } = service.ports;
   const { cpu_millicores, memory_bytes } = service.resources ?? {};
   const spec = {
-    run: {
-      ...run,
-      secret_files: byTarget(run.secret_files),
-      volumes: byTarget(run.volumes),
-      sandbox: { ...run.sandbox, cap_add: [...new Set(run.sandbox.cap_add)].sort() },
-    },
+    run: canonicalRun(service.run),
     ports: { http, grpc, tcp },
     protocol: service.protocol,
     resources: { cpu_millicores, memory_bytes },
@@ -49,6 +43,17 @@ export function revisionOf(
     check: commandCheck(service),
   };
   return sha256Hex(canonicalJson(spec)).slice(0, 16);
+}
+
+/** One form for all run specs that mean the same: with defaults, and with sorted lists. */
+export function canonicalRun(given: Run): Run {
+  const run = resolveRun(given);
+  return {
+    ...run,
+    secret_files: byTarget(run.secret_files),
+    volumes: byTarget(run.volumes),
+    sandbox: { ...run.sandbox, cap_add: [...new Set(run.sandbox.cap_add)].sort() },
+  };
 }
 
 /** What a container contains of its health check; undefined without a command. */

@@ -21,6 +21,9 @@ export const driverFields = [
   'labels',
   'devices',
   'gpus',
+  'privileged',
+  'network',
+  'pid',
 ] as const satisfies readonly (keyof Run)[];
 
 type DriverField = (typeof driverFields)[number];

@@ -57,6 +57,17 @@ export type Sha256 = string;
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `privileged`, `network` or `pid`.
+ *
+ * @maxItems 512
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "host_access".
+ *
+ * Items: One kind of access, with its value
+ */
+export type HostAccess = string[];
+/**
  * A host name, lower case.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -104,6 +115,7 @@ export interface Records {
   ClusterMeta?: ClusterMeta;
   Controller?: Controller;
   Event?: Event;
+  Grant?: Grant;
   IngressTable?: IngressTable;
   InstanceReport?: InstanceReport;
   IssuedCertificate?: IssuedCertificate;
@@ -268,11 +280,11 @@ export interface Run {
     [k: string]: string;
   };
   /**
-   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Only the path is in the digest.
+   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */
   env_file?: string;
   /**
-   * Node-local files mounted read-only. Only the paths are in the digest.
+   * Node-local files mounted read-only. They need a grant. Only the paths are in the digest.
    *
    * @maxItems 32
    *
@@ -289,7 +301,7 @@ export interface Run {
     target: string;
   }[];
   /**
-   * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service.
+   * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service. For a process, it needs a grant.
    */
   user?: string;
   /**
@@ -301,7 +313,7 @@ export interface Run {
    */
   volumes?: {
     /**
-     * Absolute path on the node, or the name of a volume.
+     * The name of a volume, or an absolute path on the node. A path needs a grant.
      */
     source: string;
     /**
@@ -316,6 +328,10 @@ export interface Run {
      * Whether each node has data of its own there. false: all nodes see the same data, for example on a network file system, so that it binds no instance to a node.
      */
     local?: boolean;
+    /**
+     * The named volume exists on the node, and the cluster did not create it. Needs a grant.
+     */
+    external?: boolean;
   }[];
   /**
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
@@ -470,7 +486,7 @@ export interface Run {
     [k: string]: string;
   };
   /**
-   * Devices of the machine. The policy of the node must allow them.
+   * Devices of the machine. They need a grant.
    *
    * @maxItems 64
    *
@@ -487,11 +503,23 @@ export interface Run {
     target?: string;
   }[];
   /**
-   * GPUs, by number or id; `all` for all of them. The policy of the node must allow GPUs, and its engine must support them.
+   * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
    *
    * @maxItems 64
    */
   gpus?: string[];
+  /**
+   * Gives the container all capabilities and all devices of the machine. Needs a grant.
+   */
+  privileged?: boolean;
+  /**
+   * `host`: the container uses the machine's network instead of its service's bridge. Needs a grant.
+   */
+  network?: 'host';
+  /**
+   * `host`: the container sees the machine's processes. Needs a grant.
+   */
+  pid?: 'host';
 }
 /**
  * Resources: of an instance its limits, which placement reserves; of a node its capacity.
@@ -1012,6 +1040,71 @@ export interface Event {
    * The program that wrote it.
    */
   by?: string;
+}
+/**
+ * The access to machines that one service has: key `grants/{service}`. Only operators can write it. Without it, a service is confined. If it is deleted, the instances that use it stop.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Grant".
+ */
+export interface Grant {
+  service: DnsLabel;
+  access: HostAccess;
+  /**
+   * A SHA-256 in lower-case hex.
+   */
+  spec_sha256?: string;
+  /**
+   * The image that runs under this digest: `NAME@sha256:…`, or the tag if its registry did not answer. If it is absent, the controller adds the registry's answer.
+   */
+  image?: string;
+  /**
+   * The grant holds for every image and command, instead of `spec_sha256`. Every deployer then has this access.
+   */
+  later_revisions?: boolean;
+  /**
+   * The nodes on which the grant holds: the service's placement must have these roles and constraints.
+   */
+  placement?: {
+    /**
+     * Roles that the node must have, all of them.
+     *
+     * @maxItems 32
+     */
+    roles?: DnsLabel[];
+    /**
+     * Each `label==value`, `label!=value` or `label in (a, b)`.
+     *
+     * @maxItems 32
+     */
+    constraints?: string[];
+  };
+  /**
+   * What was granted before. It holds for the instances that exist, and for the revision that a stopped rollout keeps.
+   *
+   * @maxItems 32
+   *
+   * Items: One previous grant.
+   */
+  previous?: {
+    access: HostAccess;
+    /**
+     * A SHA-256 in lower-case hex.
+     */
+    spec_sha256: string;
+    /**
+     * The image that runs under this digest.
+     */
+    image?: string;
+  }[];
+  /**
+   * The operator.
+   */
+  granted_by?: string;
+  /**
+   * When the operator last granted or renewed it.
+   */
+  granted_at?: string;
 }
 /**
  * Routes of a node with the role ingress: key `ingress/{node_id}`.

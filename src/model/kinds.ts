@@ -8,6 +8,7 @@ export interface RecordByKind {
   node: t.Node;
   liveness: t.Liveness;
   service: t.Service;
+  grant: t.Grant;
   'service-status': t.ServiceStatus;
   instance: t.ServiceInstance;
   'node-report': t.NodeReport;
@@ -57,6 +58,7 @@ export const kinds = {
   node: { title: 'Node', schema: 'node', path: 'nodes/{node_id}', aliases: ['nodes'], operator: true },
   liveness: { title: 'Liveness', schema: 'liveness', path: 'liveness/{node_id}', aliases: [], operator: false },
   service: { title: 'Service', schema: 'service', path: 'services/{name}', aliases: ['services', 'svc', 'job', 'jobs'], operator: true },
+  grant: { title: 'Grant', schema: 'grant', path: 'grants/{service}', aliases: ['grants'], operator: true },
   'service-status': {
     title: 'ServiceStatus',
     schema: 'service-status',

@@ -37,6 +37,7 @@ const titles: Partial<Record<Kind, string>> = {
   'job-run': 'Runs',
   revision: 'Revisions',
   volume: 'Data',
+  grant: 'Grant',
   'service-address': 'Address',
   'service-certificate': 'Certificate',
   policy: 'Policies',

@@ -332,6 +332,10 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'STACK', cell: (r) => r.stack ?? '', wide: true },
     { name: 'RELEASED', cell: (r, view) => ageOf(r.released_at, view.nowMs) },
   ],
+  grant: [
+    { name: 'SERVICE', cell: (r) => r.service },
+    { name: 'ACCESS', cell: (r) => r.access.join(',') },
+  ],
   volume: [
     { name: 'SERVICE', cell: (r) => r.service },
     { name: 'SLOT', cell: (r) => r.slot },

@@ -3,7 +3,7 @@ import { calledName, isUnspecified } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
 import { calledProtocolOf, extraPortsOf, healthOf, updateOf } from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
+import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { childPath, type Problem, show } from './problem.ts';
@@ -20,6 +20,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   const problems: Problem[] = [];
   const refuse: Refuse = (path, found, rule, message) => problems.push({ path, found: show(found), rule, message });
   if (kind === 'service') checkService(record as Service, refuse);
+  else if (kind === 'grant') checkGrant(record as Grant, refuse);
   else if (kind === 'node') checkNode(record as Node, refuse);
   else if (kind === 'assignment') checkAssignment(record as Assignment, refuse);
   else if (kind === 'ingress') checkIngress(record as IngressTable, refuse);
@@ -136,6 +137,8 @@ function checkDriver(run: Run, refuse: Refuse): void {
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
+    if (volume.external && volume.source.startsWith('/'))
+      refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
     if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;
     refuse(
       `$.run.volumes[${at}].source`,
@@ -285,6 +288,13 @@ function refuseDuplicates<T extends { path: string }>(
     if (first === undefined) seen.set(name, entry.path);
     else refuse(entry.path, name, 'unique', `${what} as ${first}: ${name}`);
   }
+}
+
+function checkGrant({ access, later_revisions: isLasting = false, spec_sha256: spec }: Grant, refuse: Refuse): void {
+  if (isLasting && spec !== undefined) refuse('$.spec_sha256', spec, 'grant', 'has no effect with later_revisions; leave one of them out');
+  // Nothing executes for a registered instance.
+  if (!isLasting && spec === undefined && access.some((one) => !one.startsWith('loopback:')))
+    refuse('$.spec_sha256', undefined, 'required', 'is missing: copy it from photoncloud-ctl why SERVICE, or set later_revisions');
 }
 
 function checkNode(node: Node, refuse: Refuse): void {

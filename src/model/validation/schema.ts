@@ -11,6 +11,7 @@ import clusterMeta from '#schemas/cluster-meta.json' with { type: 'json' };
 import common from '#schemas/common.json' with { type: 'json' };
 import controller from '#schemas/controller.json' with { type: 'json' };
 import event from '#schemas/event.json' with { type: 'json' };
+import grant from '#schemas/grant.json' with { type: 'json' };
 import ingressTable from '#schemas/ingress-table.json' with { type: 'json' };
 import instanceReport from '#schemas/instance-report.json' with { type: 'json' };
 import issuedCertificate from '#schemas/issued-certificate.json' with { type: 'json' };
@@ -91,6 +92,7 @@ const files: Record<SchemaFile, unknown> = {
   service,
   'store-history': storeHistory,
   volume,
+  grant,
   'waiting-machine': waitingMachine,
 };
 

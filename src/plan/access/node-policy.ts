@@ -6,6 +6,7 @@ import { hostPortsOf, standardCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
+import { normalizePath } from './host-access.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -79,16 +80,6 @@ function pathsOf({ env_file: env, secret_files: secrets = [], volumes = [] }: Ru
 
 function devicesOf({ devices = [] }: Run): string[] {
   return devices.map(({ source }) => normalizePath(source));
-}
-
-/** An absolute path without `.`, `..` and repeated slashes. Does not follow links. */
-export function normalizePath(path: string): string {
-  const parts: string[] = [];
-  for (const part of path.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return `/${parts.join('/')}`;
 }
 
 function isWithin(path: string, directory: string): boolean {

@@ -85,6 +85,7 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
   'service-certificate': 'service',
   'issued-certificate': 'service',
   volume: 'service',
+  grant: 'service',
   instance: 'instance',
   assignment: 'instance',
   'job-run': 'job-run',

@@ -1,0 +1,102 @@
+// Decides whether a grant covers a workload. Pure: operations ask before they write, the controller before it places, and the agent before
+// each start.
+// Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
+// input.
+import { calledProtocolOf, extraPortsOf, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
+import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Assignment, Grant, Run, Service, ServiceRevision } from '#model/generated.ts';
+import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
+
+/** What a grant must cover. */
+export interface Workload {
+  /** Empty if it is confined. */
+  access: string[];
+  /** Digest of what executes; absent if it is confined, or registered. */
+  spec?: string;
+  /** The image that it runs: a digest, or else the tag. Absent if it has none, or if the controller has not chosen it yet. */
+  image?: string;
+}
+
+type Execution = Pick<Assignment, 'health' | 'pre_stop' | 'protocol'> & Pick<Service, 'extra_ports'>;
+
+function workloadOf(
+  run: Run,
+  port: number | undefined,
+  mesh: string,
+  { extra_ports = [], health, pre_stop, protocol }: Execution,
+): Workload {
+  const access = hostAccessOf(run);
+  if (access.length === 0) return { access };
+  const { command, path, type } = healthOf({ health, protocol });
+  const executes = {
+    run: canonicalRun(run),
+    // The port of a process is allocated.
+    port: abilitiesOf(run).isContainer && protocol !== undefined ? port : undefined,
+    protocol,
+    extra_ports: extraPortsOf({ extra_ports }),
+    health: { type, command, path },
+    pre_stop: pre_stop?.path,
+    mesh,
+  };
+  return { access, spec: sha256Hex(canonicalJson(executes)) };
+}
+
+/** What new instances of a service run: by default the revision that it requests. A service without `run` is confined. */
+export function workloadOfService(service: Service, spec: Pick<Service, keyof ServiceRevision['spec']> = service): Workload {
+  if (!spec.run) return { access: [] };
+  const protocol = calledProtocolOf(spec);
+  const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
+  return workloadOf(spec.run, spec.ports[spec.protocol], meshModeOf(service), {
+    health,
+    extra_ports: spec.extra_ports ?? [],
+    ...(protocol !== undefined && { protocol }),
+    ...(service.pre_stop && { pre_stop: service.pre_stop }),
+  });
+}
+
+/** What an instance runs, or the ports at which it is registered. */
+export function workloadOfAssignment(assignment: Assignment): Workload {
+  const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
+  if (!managed || !run) return { access: app ? loopbackAccessOf(app.addr, [app.port, ...extra.map((one) => one.app_port)]) : [] };
+  const image = digest ?? run.image;
+  return { ...workloadOf(run, app?.container_port, mesh.mode, assignment), ...(image !== undefined && { image }) };
+}
+
+/** Why a grant does not cover a workload. `access`: it lacks some. `spec`, `image`: it is for another one. `placement`: for other nodes. */
+export interface GrantGap {
+  lacks: 'grant' | 'access' | 'spec' | 'image' | 'placement';
+  /** The access that is not granted. */
+  access: string[];
+}
+
+type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>;
+
+function gapIn(terms: Terms, { access, image, spec }: Workload): GrantGap | undefined {
+  const beyond = accessBeyond(terms.access, access);
+  if (beyond.length > 0) return { lacks: 'access', access: beyond };
+  if (terms.later_revisions || spec === undefined) return undefined;
+  if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };
+  return image !== undefined && terms.image !== undefined && image !== terms.image ? { lacks: 'image', access } : undefined;
+}
+
+/** Why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer can't go back. */
+export function requestGap(grant: Grant | undefined, service: Service, workload = workloadOfService(service)): GrantGap | undefined {
+  const { access } = workload;
+  if (access.length === 0) return undefined;
+  if (!grant) return { lacks: 'grant', access };
+  return gapIn(grant, workload) ?? (isWithinPlacement(grant, service) ? undefined : { lacks: 'placement', access });
+}
+
+/** Why a workload may not run; undefined if it may. `Grant.previous` counts too. */
+export function runGap(grant: Grant | undefined, workload: Workload): GrantGap | undefined {
+  if (workload.access.length === 0) return undefined;
+  if (!grant) return { lacks: 'grant', access: workload.access };
+  const gap = gapIn(grant, workload);
+  return gap && grant.previous?.some((terms) => !gapIn(terms, workload)) ? undefined : gap;
+}
+
+/** Whether the service's placement allows no node that the grant's does not. */
+export function isWithinPlacement({ placement: granted = {} }: Grant, { placement = {} }: Service): boolean {
+  return (['roles', 'constraints'] as const).every((field) => (granted[field] ?? []).every((one) => placement[field]?.includes(one)));
+}

@@ -1,0 +1,64 @@
+// What a workload uses of its machine beyond its confinement, and what that permits. Pure.
+// Guarantees: each access has one spelling, `KIND` or `KIND:VALUE`, which grants, policies and messages share. Paths are compared as text:
+// only the agent can resolve links.
+import { isLoopback } from '#model/address.ts';
+import { dockerCapabilities } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Run } from '#model/generated.ts';
+
+/** Files that every workload may mount read-only. */
+export const harmlessFiles: readonly string[] = [
+  '/etc/localtime',
+  '/etc/timezone',
+  '/etc/ssl/certs/ca-certificates.crt',
+  '/etc/pki/tls/certs/ca-bundle.crt',
+];
+
+/** The host access that a run spec needs, sorted; empty if it is confined. */
+export function hostAccessOf(run: Run): string[] {
+  const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, secret_files: secrets = [], user } = run;
+  const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, source }) => {
+    if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
+    if (!isReadOnly) return [`write:${normalizePath(source)}`];
+    return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
+  });
+  const files = [...secrets.map(({ source }) => source), ...(envFile === undefined ? [] : [envFile])];
+  const access = [
+    ...volumes,
+    ...files.map((path) => `read:${normalizePath(path)}`),
+    ...devices.map(({ source }) => `device:${normalizePath(source)}`),
+    ...gpus.map((gpu) => `gpu:${gpu}`),
+    ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
+    ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
+    ...(privileged ? ['privileged'] : []),
+    ...(network === 'host' ? ['network'] : []),
+    ...(pid === 'host' ? ['pid'] : []),
+  ];
+  return [...new Set(access)].sort();
+}
+
+/** The host access of an instance that is registered at these ports of an address; empty unless the address is loopback. */
+export function loopbackAccessOf(address: string, ports: readonly number[]): string[] {
+  return isLoopback(address) ? [...new Set(ports.map((port) => `loopback:${port}`))].sort() : [];
+}
+
+/** The part of `needed` that `granted` lacks. The right to write a path includes the right to read it, but not the paths below it. */
+export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
+  return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
+}
+
+/** The kind of an access, and its value; that is empty for `privileged`, `network` and `pid`. */
+export function parseAccess(access: string): { kind: string; value: string } {
+  const [kind = '', ...rest] = access.split(':');
+  return { kind, value: rest.join(':') };
+}
+
+/** An absolute path without `.`, `..` and repeated slashes. Does not follow links. */
+export function normalizePath(path: string): string {
+  const parts: string[] = [];
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return `/${parts.join('/')}`;
+}

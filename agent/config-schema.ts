@@ -1,5 +1,4 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
-import { standardCapabilities } from '#model/defaults.ts';
 import { driverNames } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
@@ -21,8 +20,8 @@ const nodeId = {
 } as const;
 const flag = { type: 'boolean', default: true } as const;
 
-/** At most half of what the record of a node accepts: the agent adds resolved paths. */
-const mostEntries = 100;
+/** As many as the record of a node accepts. */
+const mostEntries = 256;
 const paths = { type: 'array', maxItems: mostEntries, items: { ...path, maxLength: 1024 } } as const;
 
 function uid(fallback: number) {
@@ -67,17 +66,18 @@ export const schema: ConfigSchema = {
     ...Object.fromEntries(driverNames.map((driver) => [driver, section({ enabled: flag, ...driverSettings[driver] })])),
     // A new rule also needs a field in the record of nodes.
     policy: section({
-      root_processes: { type: 'boolean', default: false },
-      mounts: paths,
-      protected_paths: paths,
-      capabilities: {
+      host_access: {
         type: 'array',
-        maxItems: 64,
-        items: { type: 'string', pattern: '^(?!CAP_)[A-Z_]{1,64}$', description: 'a capability without CAP_, such as NET_ADMIN' },
-        default: standardCapabilities,
+        maxItems: mostEntries,
+        items: {
+          type: 'string',
+          pattern:
+            '^((read|write|device)(:/.*)?|(volume|gpu|user)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|privileged|network|pid)$',
+          maxLength: 1040,
+          description: 'access as a grant spells it, such as write:/srv or capability:NET_ADMIN, or only its kind, such as gpu',
+        },
       },
-      devices: { ...paths, default: [] },
-      gpus: { type: 'boolean', default: false },
+      strict: { type: 'boolean', default: false },
       registries: {
         type: 'array',
         maxItems: mostEntries,

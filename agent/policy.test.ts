@@ -35,45 +35,27 @@ const refuses =
 
 test('an unknown rule is refused with exit code 2 and the nearest name', () => {
   assert.throws(
-    () => configured('root_proceses = true'),
+    () => configured('host_acess = []'),
     (error: PhotonError) => {
-      assert.match(error.explain(), /\$\.policy\.root_proceses: unknown key; did you mean root_processes\?/);
+      assert.match(error.explain(), /\$\.policy\.host_acess: unknown key; did you mean host_access\?/);
       return error.exitCode === 2;
     },
   );
 });
 
-test('without settings, the machine and the files of the agent are protected, also behind links', async () => {
-  const { admit, rules } = await openPolicy(configured(''));
-  mkdirSync(dataDir, { recursive: true });
-  mkdirSync(join(directory, 'data'), { recursive: true });
-  symlinkSync('/etc', join(directory, 'data/link'));
-  symlinkSync(dataDir, join(directory, 'own'));
-  const protectedPaths = [
-    ['/', '/'],
-    [dataDir, dataDir],
-    [directory, directory],
-    [join(directory, 'agent.toml'), join(directory, 'agent.toml')],
-    [join(directory, 'own/identity'), join(dataDir, 'identity')],
-    [join(directory, 'data/link/missing/file'), '/etc/missing/file'],
-  ] as const;
-  for (const [source, value] of protectedPaths) await assert.rejects(admit('docker', mounting(source)), refuses('protected_paths', value));
-  assert.deepEqual(
-    rules().links,
-    [join(directory, 'data/link/missing/file'), join(directory, 'own/identity')],
-    'the controller learns both',
-  );
-  await assert.rejects(admit('process', unitSpec({ envFile: '/etc/app.env' })), refuses('protected_paths', '/etc/app.env'));
-  await assert.rejects(admit('process', unitSpec({ user: 'root' })), refuses('root_processes', 'user 0:0'));
-  // The sidecar's user, and Caddy's group.
-  await assert.rejects(admit('process', unitSpec({ user: '65901:1000' })), refuses('root_processes', 'user 65901:0'));
-  await assert.rejects(admit('process', unitSpec({ user: '1000:65900' })), refuses('root_processes', 'user 1000:0'));
-  assert.deepEqual(await admit('docker', mounting('volume')), mounting('volume'));
+test('a ceiling has the spelling of grants, or only a kind', () => {
+  const ceiling = ['write:/srv', 'device:/dev/dri', 'gpu', 'loopback:5432', 'capability:NET_ADMIN', 'network'];
+  assert.deepEqual(configured(`host_access = ${JSON.stringify(ceiling)}`).policy.host_access, ceiling);
+  assert.equal(configured('').policy.host_access, undefined);
+  for (const wrong of ['/srv', 'write:srv', 'write:', 'capability:CAP_CHOWN', 'network:host'])
+    assert.throws(() => configured(`host_access = ["${wrong}"]`), { code: 'invalid_config' }, wrong);
 });
 
-test('no process is created for an unknown user, who may later exist with any rights', async () => {
-  const { admit } = await openPolicy(configured(''));
-  await assert.rejects(admit('process', unitSpec({ user: 'not-yet' })), /user not-yet is unknown on this node/);
+test('the ceiling holds behind links', async () => {
+  const { admit } = await openPolicy(configured(`host_access = ["write:${directory}"]`));
+  symlinkSync('/etc', join(directory, 'link'));
+  await assert.rejects(admit('docker', mounting(join(directory, 'link'))), refuses('host_access', 'write:/etc'));
+  assert.deepEqual(await admit('docker', mounting('volume')), mounting('volume'));
 });
 
 test('a container gets the path behind a link, so that the link can change later', async () => {
@@ -81,22 +63,6 @@ test('a container gets the path behind a link, so that the link can change later
   mkdirSync(join(directory, 'first'), { recursive: true });
   symlinkSync(join(directory, 'first'), join(directory, 'current'));
   assert.deepEqual(await admit('docker', mounting(join(directory, 'current'))), mounting(join(directory, 'first')));
-});
-
-test('a device needs the permission of the machine, also behind a link; its path in the container stays', async () => {
-  symlinkSync('/dev/null', join(directory, 'stick'));
-  const using = (source: string) => unitSpec({ container: { devices: [{ source, target: '/dev/stick' }] } });
-  const closed = await openPolicy(configured(''));
-  await assert.rejects(closed.admit('docker', using('/dev/null')), refuses('devices', '/dev/null'));
-  const { admit } = await openPolicy(configured(`devices = ["/dev/null", "${directory}"]`));
-  assert.deepEqual(await admit('docker', using(join(directory, 'stick'))), using('/dev/null'));
-});
-
-test('settings replace the defaults', async () => {
-  const { admit, rules } = await openPolicy(configured('protected_paths = []\nroot_processes = true\nregistries = ["localhost:5000"]'));
-  assert.deepEqual(rules().registries, ['localhost:5000']);
-  assert.deepEqual(await admit('docker', mounting('/')), mounting('/'));
-  assert.ok(await admit('process', unitSpec({ user: 'root' })));
 });
 
 test('with signed_by, an image needs a signature of one of these keys', async () => {
@@ -142,29 +108,42 @@ test('an unsigned image starts no container, and the instance has the reason, un
 test('the agent reports its policy, and creates nothing that it refuses', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const policy = { capabilities: [] };
+    const policy = { host_access: [] };
     bed.run('node-1', { policy });
     const run: Run = { image: 'example/app:1', sandbox: { cap_add: ['SYS_ADMIN'] } };
     await bed.assign('web-0', { run });
     await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code !== undefined, 60_000, 'the reason');
     const { reason_code: code, reason_details: details, reason, state } = (await bed.instance('web-0')) ?? {};
-    assert.deepEqual([state, code, details], ['starting', 'policy_refused', { rule: 'capabilities', value: 'SYS_ADMIN' }]);
-    assert.equal(reason, 'policy_refused: the policy of its node refuses SYS_ADMIN (policy.capabilities)');
+    assert.deepEqual([state, code, details], ['starting', 'policy_refused', { rule: 'host_access', value: 'capability:SYS_ADMIN' }]);
+    assert.equal(reason, 'policy_refused: the policy of its node refuses capability:SYS_ADMIN (policy.host_access)');
     assert.deepEqual((await bed.node()).policy, policy);
     assert.deepEqual(bed.units(), []);
   }));
 
-test('a stricter policy neither stops nor replaces what runs, also after a crash', () =>
+test('an app that is registered at loopback is not ready beyond the ceiling', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const first = bed.run('node-1', { policy: { host_access: ['loopback'] } });
+    await bed.assign('web-0', { managed: false, health: { type: 'none' } });
+    await bed.untilState('web-0', 'ready');
+    first.life.end();
+    bed.run('node-1', { policy: { host_access: [] } });
+    const { reason } = await bed.untilState('web-0', 'unhealthy');
+    assert.match(reason ?? '', /refuses loopback:\d+ \(policy.host_access\)/);
+  }));
+
+test('a stricter policy stops nothing that runs, but refuses its restart', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     const first = bed.run('node-1');
     await bed.assign('web-0', { run: { image: 'example/app:1', sandbox: { cap_add: ['SYS_ADMIN'] } } });
     const before = await bed.untilState('web-0', 'ready');
     first.life.end();
-    bed.run('node-1', { policy: { capabilities: [] } });
-    await bed.clock.until(async () => (await bed.node()).policy?.capabilities !== undefined, 60_000, 'the policy');
+    bed.run('node-1', { policy: { host_access: [] } });
+    await bed.clock.until(async () => (await bed.node()).policy?.host_access !== undefined, 60_000, 'the policy');
+    assert.deepEqual(await bed.instance('web-0'), before);
     bed.host.docker.crash('web-0', 1);
-    await bed.clock.until(async () => (await bed.instance('web-0'))?.state !== 'ready', 60_000, 'the crash');
-    const restarted = await bed.untilState('web-0', 'ready');
-    assert.equal(restarted.container_id, before.container_id);
+    await bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === 'policy_refused', 60_000, 'the refusal');
+    await bed.clock.advance(600_000);
+    assert.deepEqual(bed.units(), ['web-0 exited']);
   }));

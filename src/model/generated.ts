@@ -1631,53 +1631,17 @@ export interface Resources1 {
  */
 export interface NodePolicy {
   /**
-   * Whether processes may run as root.
-   */
-  root_processes?: boolean;
-  /**
-   * Paths that instances may use, with everything below them.
+   * The most that grants can give on this node. A path covers everything below it, `write` covers `read`, and a kind without a value covers every value.
    *
    * @maxItems 256
    *
-   * Items: An absolute path.
+   * Items: Access as a grant spells it, or only its kind.
    */
-  mounts?: string[];
+  host_access?: string[];
   /**
-   * Paths that no instance may use, nor anything below or above them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
+   * Whether containers must have `sandbox.strict`.
    */
-  protected_paths?: string[];
-  /**
-   * Paths that instances named, and that lead to refused ones through symbolic links on this node. The agent adds them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  links?: string[];
-  /**
-   * Capabilities that containers may add.
-   *
-   * @maxItems 64
-   *
-   * Items: Capability without the CAP_ prefix.
-   */
-  capabilities?: string[];
-  /**
-   * Devices that containers may use, with everything below them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  devices?: string[];
-  /**
-   * Whether containers may use GPUs.
-   */
-  gpus?: boolean;
+  strict?: boolean;
   /**
    * Registries whose images may run.
    *
@@ -1835,53 +1799,17 @@ export interface Node {
  */
 export interface NodePolicy1 {
   /**
-   * Whether processes may run as root.
-   */
-  root_processes?: boolean;
-  /**
-   * Paths that instances may use, with everything below them.
+   * The most that grants can give on this node. A path covers everything below it, `write` covers `read`, and a kind without a value covers every value.
    *
    * @maxItems 256
    *
-   * Items: An absolute path.
+   * Items: Access as a grant spells it, or only its kind.
    */
-  mounts?: string[];
+  host_access?: string[];
   /**
-   * Paths that no instance may use, nor anything below or above them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
+   * Whether containers must have `sandbox.strict`.
    */
-  protected_paths?: string[];
-  /**
-   * Paths that instances named, and that lead to refused ones through symbolic links on this node. The agent adds them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  links?: string[];
-  /**
-   * Capabilities that containers may add.
-   *
-   * @maxItems 64
-   *
-   * Items: Capability without the CAP_ prefix.
-   */
-  capabilities?: string[];
-  /**
-   * Devices that containers may use, with everything below them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  devices?: string[];
-  /**
-   * Whether containers may use GPUs.
-   */
-  gpus?: boolean;
+  strict?: boolean;
   /**
    * Registries whose images may run.
    *
@@ -2782,53 +2710,17 @@ export interface JobTask2 {
  */
 export interface NodePolicy2 {
   /**
-   * Whether processes may run as root.
-   */
-  root_processes?: boolean;
-  /**
-   * Paths that instances may use, with everything below them.
+   * The most that grants can give on this node. A path covers everything below it, `write` covers `read`, and a kind without a value covers every value.
    *
    * @maxItems 256
    *
-   * Items: An absolute path.
+   * Items: Access as a grant spells it, or only its kind.
    */
-  mounts?: string[];
+  host_access?: string[];
   /**
-   * Paths that no instance may use, nor anything below or above them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
+   * Whether containers must have `sandbox.strict`.
    */
-  protected_paths?: string[];
-  /**
-   * Paths that instances named, and that lead to refused ones through symbolic links on this node. The agent adds them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  links?: string[];
-  /**
-   * Capabilities that containers may add.
-   *
-   * @maxItems 64
-   *
-   * Items: Capability without the CAP_ prefix.
-   */
-  capabilities?: string[];
-  /**
-   * Devices that containers may use, with everything below them.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  devices?: string[];
-  /**
-   * Whether containers may use GPUs.
-   */
-  gpus?: boolean;
+  strict?: boolean;
   /**
    * Registries whose images may run.
    *

@@ -53,7 +53,7 @@ function create(engine: ContainerEngine, script: string, given: Run): Promise<st
     stopSignal: 'SIGTERM',
     sandbox: {
       capAdd: sandbox.cap_add,
-      rootCapabilities: rootCapabilities({}, run),
+      rootCapabilities: rootCapabilities(run),
       noNewPrivileges: sandbox.no_new_privileges,
       pidsLimit: sandbox.pids_limit,
       readOnlyRoot: sandbox.read_only_root,

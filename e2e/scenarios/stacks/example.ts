@@ -36,7 +36,7 @@ export async function startStacks(options: { name: string; firstHost: number }):
   process.env['ENGINE_SOCKET'] = engine.socketPath;
   try {
     await loadStandIns(engine);
-    return await startScene(engine, { ...options, nodes: 2, caddy: false, policy: { protected_paths: ['/etc', '/root'] } });
+    return await startScene(engine, { ...options, nodes: 2, caddy: false });
   } catch (error) {
     await engine.stop();
     throw error;

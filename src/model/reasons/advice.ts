@@ -146,7 +146,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   driver_off:
     "set enabled = true for the driver in the agent's configuration and restart the agent, or keep the service off the node with placement",
   policy_refused: (_, { rule }) => {
-    if (rule === 'links') return 'name the path that the link leads to, or change the link and restart the agent';
+    if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
     if (rule === 'signed_by') return 'sign the image with a key of policy.signed_by (cosign sign --key): the agent checks again';
     return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change run of the service`;
   },

@@ -1,55 +1,46 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NodePolicy, Run } from '#model/generated.ts';
-import { policyRefusal, rootCapabilities } from './node-policy.ts';
+import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
+import { assignmentRefusal, policyRefusal } from './node-policy.ts';
 
-const standard: NodePolicy = {
-  root_processes: false,
-  protected_paths: ['/etc', '/root', '/run/docker.sock', '/var/lib/photoncloud'],
-  capabilities: ['CHOWN', 'SETUID'],
-  low_ports: true,
-  devices: ['/dev/dri'],
-  gpus: false,
-};
+const nothing: NodePolicy = { host_access: [] };
+const upTo = (...entries: string[]): NodePolicy => ({ host_access: entries });
 const process = (user: string): Run => ({ driver: 'process', command: ['/app'], user });
 const mount = (source: string): Run => ({ image: 'app:1', volumes: [{ source, target: '/data', read_only: true }] });
+const writing = (source: string): Run => ({ image: 'app:1', volumes: [{ source, target: '/data' }] });
 const using = (source: string): Run => ({ image: 'app:1', devices: [{ source }] });
 const adding = (...names: string[]): Run => ({ image: 'app:1', sandbox: { cap_add: names } });
 
 const cases: [name: string, policy: NodePolicy, run: Run, refused?: string][] = [
   ['no policy', {}, { ...mount('/'), ...adding('SYS_ADMIN'), host_port: 80 }],
-  ['a process without a user', standard, { driver: 'process', command: ['/app'] }],
-  ['a process of another user', standard, process('www-data:1000')],
-  ['a root process', standard, process('root'), 'root_processes: user root'],
-  ['a process with uid 0', standard, process('00'), 'root_processes: user 00'],
-  ['a process with the group root', standard, process('1000:0'), 'root_processes: user 1000:0'],
-  ['an allowed root process', { root_processes: true }, process('root')],
-  ['root in a container', standard, { image: 'app:1', user: 'root' }],
-  ['a mount beside the protected paths', standard, mount('/etcetera')],
-  ['a mount of a volume', standard, mount('etc')],
-  ['a protected path', standard, mount('/etc/'), 'protected_paths: /etc'],
-  ['a path below a protected one', standard, mount('/root/.ssh'), 'protected_paths: /root/.ssh'],
-  ['a path above a protected one', standard, mount('/var/lib'), 'protected_paths: /var/lib'],
-  ['the root directory', standard, mount('/'), 'protected_paths: /'],
-  ['a detour to a protected path', standard, mount('/srv/.././/etc/../etc/ssl'), 'protected_paths: /etc/ssl'],
-  ['a way out of the root directory', standard, mount('/../../root'), 'protected_paths: /root'],
-  ['a protected secret', standard, { secret_files: [{ source: '/etc/shadow', target: '/s' }] }, 'protected_paths: /etc/shadow'],
-  ['a protected environment', standard, { env_file: '/root/env' }, 'protected_paths: /root/env'],
-  ['no protected path', { protected_paths: [] }, mount('/')],
-  ['a listed path', { mounts: ['/srv/'] }, mount('/srv/web')],
-  ['a path that is not listed', { mounts: ['/srv'] }, mount('/srv2'), 'mounts: /srv2'],
-  ['a path above a listed one', { mounts: ['/srv/web'] }, mount('/srv'), 'mounts: /srv'],
-  ['a protected path below a listed one', { ...standard, mounts: ['/'] }, mount('/etc'), 'protected_paths: /etc'],
-  ['a link to a refused path', { links: ['/srv//link'] }, mount('/srv/link'), 'links: /srv/link'],
-  ['a directory with such a link', { links: ['/srv/link'] }, mount('/srv')],
-  ['standard capabilities', standard, adding('SETUID', 'CAP_CHOWN')],
-  ['another capability', standard, adding('CHOWN', 'SYS_ADMIN'), 'capabilities: SYS_ADMIN'],
-  ['all capabilities', standard, adding('ALL'), 'capabilities: ALL'],
-  ['an allowed device', standard, using('/dev/dri/card0')],
-  ['another device', standard, using('/dev/dri/../sda'), 'devices: /dev/sda'],
-  ['a link to a refused device', { links: ['/dev/serial/stick'] }, using('/dev/serial/stick'), 'links: /dev/serial/stick'],
-  ['a GPU', standard, { image: 'app:1', gpus: ['all'] }, 'gpus: GPU all'],
-  ['an allowed GPU', { gpus: true }, { image: 'app:1', gpus: ['0'] }],
+  ['a process without a user', nothing, { driver: 'process', command: ['/app'] }],
+  ['a root process', nothing, process('root'), 'host_access: user:root'],
+  ['a process of a listed user', upTo('user:www-data'), process('www-data')],
+  ['a process with another group', upTo('user:nobody'), process('nobody:shadow'), 'host_access: user:nobody:shadow'],
+  ['root in a container', nothing, { image: 'app:1', user: 'root' }],
+  ['a volume of the cluster', nothing, writing('etc')],
+  ['another volume', nothing, { image: 'app:1', volumes: [{ source: 'etc', target: '/e', external: true }] }, 'host_access: volume:etc'],
+  ['a harmless file', nothing, mount('/etc/localtime')],
+  ['a secret', nothing, { secret_files: [{ source: '/etc/shadow', target: '/s' }] }, 'host_access: read:/etc/shadow'],
+  ['an environment', nothing, { env_file: '/root/env' }, 'host_access: read:/root/env'],
+  ['reading below a writable path', upTo('write:/srv/'), mount('/srv/web')],
+  ['writing below a readable path', upTo('read:/srv'), writing('/srv/web'), 'host_access: write:/srv/web'],
+  ['a path beside a listed one', upTo('write:/srv'), mount('/srv2'), 'host_access: read:/srv2'],
+  ['a path above a listed one', upTo('write:/srv/web'), mount('/srv'), 'host_access: read:/srv'],
+  ['a detour out of a listed path', upTo('write:/srv'), mount('/srv/.././/etc/../etc/ssl'), 'host_access: read:/etc/ssl'],
+  ['any path', upTo('read'), mount('/')],
+  ['a path below the root directory', upTo('read:/'), mount('/etc')],
+  ['a default capability', nothing, adding('SETUID')],
+  ['another capability', upTo('capability:NET_ADMIN'), adding('NET_ADMIN', 'SYS_ADMIN'), 'host_access: capability:SYS_ADMIN'],
+  ['all capabilities', upTo('capability:NET_ADMIN'), adding('ALL'), 'host_access: capability:ALL'],
+  ['an allowed device', upTo('device:/dev/dri'), using('/dev/dri/card0')],
+  ['another device', upTo('device:/dev/dri', 'write:/dev'), using('/dev/dri/../sda'), 'host_access: device:/dev/sda'],
+  ['a GPU', upTo('gpu:0'), { image: 'app:1', gpus: ['all'] }, 'host_access: gpu:all'],
+  ['any GPU', upTo('gpu'), { image: 'app:1', gpus: ['0'] }],
+  ['a privileged container', upTo('network', 'pid'), { image: 'app:1', privileged: true }, 'host_access: privileged'],
+  ['a container that is not strict', { strict: true }, { image: 'app:1' }, 'strict: a container without sandbox.strict'],
+  ['a strict container', { strict: true }, { image: 'app:1', sandbox: { strict: true } }],
+  ['a process on a strict node', { strict: true }, { driver: 'process', command: ['/app'] }],
   ['an image of Docker Hub', { registries: ['docker.io'] }, { image: 'team/app:1' }],
   ['an image of another registry', { registries: ['docker.io'] }, { image: 'ghcr.io/team/app:1' }, 'registries: ghcr.io'],
   ['a process without an image', { registries: [] }, { driver: 'process', command: ['/app'] }],
@@ -71,8 +62,20 @@ test('the registry of a recorded digest is checked too; an image id has none', (
   assert.equal(policyRefusal(policy, {}), undefined);
 });
 
-test('a container that starts as root has the standard capabilities, unless it is strict or the policy leaves them out', () => {
-  assert.deepEqual(rootCapabilities({}, {}), ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID']);
-  assert.deepEqual(rootCapabilities(standard, { sandbox: {} }), ['CHOWN', 'SETUID']);
-  assert.deepEqual(rootCapabilities({}, { sandbox: { strict: true } }), []);
+test('an instance that is registered at loopback counts, with each of its ports', () => {
+  const registered = (addr: string): Assignment => ({
+    instance_id: 'db-0',
+    service: 'db',
+    node_id: 'a',
+    managed: false,
+    desired: 'running',
+    health: { type: 'none' },
+    mesh: { mode: 'agent' },
+    app: { addr, port: 5432, container_port: 5432 },
+    extra_ports: [{ port: 9187, protocol: 'http', app_port: 9187 }],
+  });
+  assert.deepEqual(assignmentRefusal(upTo('loopback:5432'), registered('127.0.0.1')), { rule: 'host_access', value: 'loopback:9187' });
+  assert.equal(assignmentRefusal(upTo('loopback'), registered('127.0.0.1')), undefined);
+  assert.equal(assignmentRefusal({}, registered('127.0.0.1')), undefined);
+  assert.equal(assignmentRefusal(nothing, registered('10.0.0.1')), undefined);
 });

@@ -1,12 +1,13 @@
 // What the configuration of a node's agent allows the cluster to run there. Pure: the controller evaluates it before it places an instance,
-// and the agent before it creates one.
+// and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
 import { hostPortsOf, standardCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
-import { normalizePath } from './host-access.ts';
+import { workloadOfAssignment } from './grants.ts';
+import { hostAccessOf, normalizePath, parseAccess } from './host-access.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -22,17 +23,12 @@ type Rule<Allowed> = (allowed: Allowed, run: Run, request: PolicyRequest) => str
 type Rules = { readonly [R in keyof NodePolicy]-?: Rule<Required<NodePolicy>[R]> };
 
 const lowestOpenPort = 1024;
+const pathKinds = ['read', 'write', 'device'];
 
 const rules: Rules = {
-  root_processes: (isAllowed, run) =>
-    !isAllowed && abilitiesOf(run).usesMachineUsers && run.user?.split(':').some(isRoot) ? `user ${run.user}` : undefined,
-  mounts: (allowed, run) => pathsOf(run).find((path) => !allowed.some((one) => isWithin(path, normalizePath(one)))),
-  protected_paths: (closed, run) =>
-    pathsOf(run).find((path) => closed.map(normalizePath).some((one) => isWithin(path, one) || isWithin(one, path))),
-  links: (known, run) => [...pathsOf(run), ...devicesOf(run)].find((path) => known.some((one) => path === normalizePath(one))),
-  capabilities: (allowed, { sandbox }) => sandbox?.cap_add?.find((name) => !allowed.includes(name.replace(/^CAP_/, ''))),
-  devices: (allowed, run) => devicesOf(run).find((path) => !allowed.some((one) => isWithin(path, normalizePath(one)))),
-  gpus: (isAllowed, { gpus = [] }) => (!isAllowed && gpus.length > 0 ? `GPU ${gpus[0]}` : undefined),
+  host_access: (ceiling, run) => beyondCeiling(ceiling, hostAccessOf(run)),
+  strict: (isRequired, run) =>
+    isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict ? 'a container without sandbox.strict' : undefined,
   registries: (allowed, run, { image_digest: digest }) =>
     abilitiesOf(run).hasImage ? registriesOf(run.image, digest).find((host) => !allowed.includes(host)) : undefined,
   // Only the agent can check signatures, once it has the image.
@@ -62,24 +58,28 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
   return undefined;
 }
 
+/** Why a node refuses an assignment, also that of an instance that is registered at loopback; undefined if it may run there. */
+export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
+  if (assignment.managed) return policyRefusal(policy, assignment);
+  const value = policy.host_access && beyondCeiling(policy.host_access, workloadOfAssignment(assignment).access);
+  return value === undefined ? undefined : { rule: 'host_access', value };
+}
+
+/** The first of `needed` that no entry of `policy.host_access` covers. */
+export function beyondCeiling(ceiling: readonly string[], needed: readonly string[]): string | undefined {
+  return needed.find((access) => !ceiling.some((entry) => covers(entry, access)));
+}
+
+function covers(entry: string, access: string): boolean {
+  const [allowed, needed] = [parseAccess(entry), parseAccess(access)];
+  if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
+  if (allowed.value === '') return true;
+  return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
+}
+
 /** The standard capabilities that a container gets if it starts as root. */
-export function rootCapabilities({ capabilities: allowed }: NodePolicy, { sandbox }: Pick<Run, 'sandbox'>): string[] {
-  return sandbox?.strict ? [] : standardCapabilities.filter((name) => allowed?.includes(name) ?? true);
-}
-
-/** Also a uid with leading zeros. */
-function isRoot(part: string): boolean {
-  return part === 'root' || /^0+$/.test(part);
-}
-
-/** Files and directories of the node that the instance uses. Named volumes belong to the engine. */
-function pathsOf({ env_file: env, secret_files: secrets = [], volumes = [] }: Run): string[] {
-  const sources = [...volumes, ...secrets].map(({ source }) => source).filter((source) => source.startsWith('/'));
-  return [...sources, ...(env === undefined ? [] : [env])].map(normalizePath);
-}
-
-function devicesOf({ devices = [] }: Run): string[] {
-  return devices.map(({ source }) => normalizePath(source));
+export function rootCapabilities({ sandbox }: Pick<Run, 'sandbox'>): string[] {
+  return sandbox?.strict ? [] : [...standardCapabilities];
 }
 
 function isWithin(path: string, directory: string): boolean {

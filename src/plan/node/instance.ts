@@ -7,7 +7,7 @@ import { containerOptionsOf, type ResolvedRun, resolveRun } from '#model/default
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { policyRefusal, rootCapabilities } from '#plan/access/node-policy.ts';
+import { rootCapabilities } from '#plan/access/node-policy.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';
@@ -146,6 +146,7 @@ function stepsTowardsRunning(at: Position): Steps {
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
   if (isOver(snapshot, work)) return { actions: [], blocked: [] };
   if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozen(snapshot));
+  if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
   const taken = takenControl(snapshot, work.assignment);
   // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
   if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
@@ -232,8 +233,6 @@ function stepsTowardsUnit(at: Position): Steps {
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
   const { hasImage, hasOwnNetwork, usesMachineUsers } = abilitiesOf(run);
-  const refusal = policyRefusal(snapshot.policy, { ...assignment, run });
-  if (refusal) return blocked(reasonOf('policy_refused', refusal));
   if (usesMachineUsers && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
   const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
   const actions: NodeAction[] = [];
@@ -355,7 +354,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(assignment.job && { once: true }),
     sandbox: {
       capAdd: run.sandbox.cap_add,
-      ...(isContainer && { rootCapabilities: rootCapabilities(snapshot.policy, run) }),
+      ...(isContainer && { rootCapabilities: rootCapabilities(run) }),
       noNewPrivileges: run.sandbox.no_new_privileges,
       pidsLimit: run.sandbox.pids_limit,
       readOnlyRoot: run.sandbox.read_only_root,

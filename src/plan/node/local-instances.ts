@@ -2,6 +2,7 @@
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type Outage, outageOf } from './outage.ts';
@@ -21,6 +22,8 @@ export interface LocalInstance {
   memory: InstanceMemory;
   /** Whether it stops until the store is reachable again. */
   outage: Outage;
+  /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
+  refusal?: Reason;
 }
 
 /** halting, halted: the agent stops it, or has stopped it, until the store is reachable again. */
@@ -58,13 +61,21 @@ function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assig
   };
 }
 
+function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
+  const refused = assignmentRefusal(snapshot.policy, assignment);
+  if (!refused) return { assignment };
+  const { app: _app, ...unreached } = assignment;
+  return { assignment: assignment.managed ? assignment : unreached, refusal: reasonOf('policy_refused', refused) };
+}
+
 /** Everything that is assigned to this node or still exists here, in a stable order. */
 export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   const work = new Map<string, LocalInstance>();
   const add = (assignment: Assignment, origin: LocalInstance['origin'], name = instanceName(assignment)): void => {
     if (work.has(name)) return;
     const outage = outageOf(snapshot, assignment);
-    work.set(name, { name, assignment, origin, unit: unitOf(snapshot, assignment), memory: snapshot.memory.get(name) ?? {}, outage });
+    const memory = snapshot.memory.get(name) ?? {};
+    work.set(name, { name, origin, unit: unitOf(snapshot, assignment), memory, outage, ...admitted(snapshot, assignment) });
   };
   for (const assignment of snapshot.assignments) add(assignment, 'assigned');
   for (const assignment of snapshot.leaving) add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');

@@ -304,17 +304,16 @@ test('an app gets its environment, port and sandbox', () => {
   assert.equal(action?.kind === 'create_unit' && action.spec.image, undefined);
 });
 
-test('a container gets the fields of its service, and the standard capabilities that its node allows', () => {
+test('a container gets the fields of its service, and the standard capabilities', () => {
   const specOf = (run: Run): UnitSpec | undefined => {
-    const policy = { capabilities: ['CHOWN', 'NET_RAW'] };
-    const state = nodeState({ assignments: [assignment('a', { run })], networks: { known: true, value: [network()] }, policy });
+    const state = nodeState({ assignments: [assignment('a', { run })], networks: { known: true, value: [network()] } });
     const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
     return action?.kind === 'create_unit' ? action.spec : undefined;
   };
   const run: Run = { image: 'app:1', init: true, files: [{ path: '/a', content: 'b' }], sandbox: { cap_add: ['NET_RAW'] } };
   const { container, sandbox } = specOf(run) ?? {};
   assert.deepEqual(container, { init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
-  assert.deepEqual([sandbox?.capAdd, sandbox?.rootCapabilities], [['NET_RAW'], ['CHOWN']]);
+  assert.deepEqual([sandbox?.capAdd, sandbox?.rootCapabilities], [['NET_RAW'], ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID']]);
   assert.deepEqual(specOf({ ...run, sandbox: { strict: true } })?.sandbox.rootCapabilities, []);
   assert.equal(specOf({ driver: 'process', command: ['/app'] })?.container, undefined);
   assert.equal(specOf({ ...run, env: { PORT: '4000' } })?.env['PORT'], '4000');

@@ -69,9 +69,9 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
     const { crash, halted, restarting } = work.memory;
     if (unit.state === 'exited' && halted !== undefined)
       return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
-    if (unit.state === 'exited') return unhealthy(startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
+    if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
-  }
+  } else if (work.refusal) return notReady(record, reasonFields(work.refusal));
   return verdictOfProbe(snapshot, work, record);
 }
 

@@ -46,8 +46,7 @@ test('no capability is advised if it would not help', () => {
     assert.equal(capabilityRemedy(run, other), undefined, other);
 });
 
-test('an image with the standard capabilities gets no advice, except on a node whose policy leaves them out', () => {
+test('an image with the standard capabilities gets no advice', () => {
   const printed = "chown: changing ownership of '/data': Operation not permitted";
   assert.equal(capabilityRemedy({ image: 'app:1' }, printed), undefined);
-  assert.match(capabilityRemedy({ image: 'app:1' }, printed, { capabilities: ['SETUID'] }) ?? '', /\[SETGID, CHOWN\]/);
 });

@@ -1,6 +1,6 @@
 // Finds the capabilities that a container lacks, from its output after the kernel refused a call.
 // Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
-import type { NodePolicy, Run } from '#model/generated.ts';
+import type { Run } from '#model/generated.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { rootCapabilities } from '#plan/access/node-policy.ts';
 import { isRootUser } from '#plan/shared/unit.ts';
@@ -28,10 +28,10 @@ const closed: Refusal = {
   takes: ['DAC_OVERRIDE'],
 };
 
-/** What to add to a service whose app ended with this output on a node with this policy; undefined if it ended for another reason. ` | ` separates the lines. */
-export function capabilityRemedy(run: Run | undefined, output: string, policy: NodePolicy = {}): string | undefined {
+/** What to add to a service whose app ended with this output; undefined if it ended for another reason. ` | ` separates the lines. */
+export function capabilityRemedy(run: Run | undefined, output: string): string | undefined {
   if (!run || !abilitiesOf(run).isContainer || !isRootUser(run.user)) return undefined;
-  const has = [...rootCapabilities(policy, run), ...(run.sandbox?.cap_add ?? [])];
+  const has = [...rootCapabilities(run), ...(run.sandbox?.cap_add ?? [])];
   const lines = output.split(' | ');
   const known = has.includes('SETUID') ? [...refusals, closed] : refusals;
   const met = known.filter(({ says, doing }) => lines.some((line) => says.test(line) && doing.test(line)));

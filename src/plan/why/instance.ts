@@ -172,8 +172,8 @@ export function outputOf({ details }: Event): string {
   return String(details?.['output'] ?? '');
 }
 
-function remedyFor(why: Why, { instance_id: id, node_id: node, service }: ServiceInstance, crash: Event): string | undefined {
-  return capabilityRemedy(assignmentOf(why, service, id)?.run, outputOf(crash), why.tables.nodes.get(node)?.record.policy);
+function remedyFor(why: Why, { instance_id: id, service }: ServiceInstance, crash: Event): string | undefined {
+  return capabilityRemedy(assignmentOf(why, service, id)?.run, outputOf(crash));
 }
 
 /** Adds the last crash of an app that runs again, as its own reason does not show it. Returns whether there is one. */

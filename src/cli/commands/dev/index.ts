@@ -148,7 +148,7 @@ async function join(machine: Machine, dir: string, ports: Ports, ctl: Ctl): Prom
   await machine.run('photoncloud-agent', ['join', api, '--token', token, '--ca-fingerprint', fingerprint, ...places]);
   // Programs, and the directory of the cluster, may be the operator's own. Without root, everything runs as the operator.
   const isRoot = process.getuid?.() === 0;
-  const users = isRoot ? '\n[process]\nuser = "root"\n\n[policy]\nroot_processes = true\n' : '';
+  const users = isRoot ? '\n[process]\nuser = "root"\n' : '';
   const caddy = `${isRoot ? 'user = "root"\n' : ''}admin = "http://${host}:${ports.caddyAdmin}"\nlisten = ["${host}:${ports.routes}"]\n`;
   // Containers need it to call services by name. Without them, no rules should stay behind.
   const hasFilter = isRoot && (await hasDocker(made));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Node, NodePolicy, Run } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
-const closed: NodePolicy = { protected_paths: ['/etc'], capabilities: [] };
+const closed: NodePolicy = { host_access: [] };
 const run: Run = { image: 'web:1', volumes: [{ source: '/etc/ssl', target: '/ssl', read_only: true }] };
 
 function nodes(policies: Record<string, NodePolicy | undefined>): ModelCluster {
@@ -26,13 +26,13 @@ test('an instance goes only to nodes whose policy allows it; a node that has not
 });
 
 test('a service that every policy refuses is pending, its status names the rules, and it starts once a policy allows it', () => {
-  const cluster = nodes({ a: closed, b: { mounts: ['/srv'] } });
+  const cluster = nodes({ a: closed, b: { strict: true } });
   cluster.put('service', serviceOf('web', { run }));
   cluster.settle();
   assert.deepEqual(places(cluster), []);
   assert.equal(
     cluster.status('web')?.blocked[0]?.message,
-    'none of 2 nodes fits: 2 do not allow /etc/ssl (policy.mounts) or /etc/ssl (policy.protected_paths)',
+    'none of 2 nodes fits: 2 do not allow a container without sandbox.strict (policy.strict) or read:/etc/ssl (policy.host_access)',
   );
   report(cluster, 'a', {});
   cluster.settle();
@@ -53,7 +53,7 @@ test('an instance that its node refuses moves to another node, and never returns
   assert.deepEqual(places(cluster), ['b ready', 'b ready', 'b ready']);
 });
 
-test('a stricter policy moves no instance that has a container', () => {
+test('a stricter policy moves an instance that has a container only after its agent refuses a restart', () => {
   const cluster = nodes({ a: {}, b: {} });
   cluster.put('service', serviceOf('web', { replicas: 2, run }));
   cluster.settle();
@@ -63,4 +63,10 @@ test('a stricter policy moves no instance that has a container', () => {
   report(cluster, 'a', closed);
   cluster.settle();
   assert.deepEqual(cluster.instances('web'), before);
+  for (const instance of before) if (instance.node_id === 'a') cluster.put('instance', { ...instance, reason_code: 'policy_refused' });
+  cluster.settle();
+  assert.deepEqual(
+    cluster.instances('web').map(({ node_id }) => node_id),
+    ['b', 'b'],
+  );
 });

@@ -112,9 +112,10 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   return view.node.intent === 'draining' ? leaves(managed, view, 'misplaced', `node ${id} is draining`) : current;
 }
 
-/** A policy applies to new containers and processes: those that exist stay. */
+/** A policy applies at each start: a container or process stays until its agent refuses to start it again. */
 function refusedRun({ assignment, ready, record }: InstanceView, node: Node): PolicyRefusal | undefined {
-  return ready || !assignment || record.container_id !== undefined ? undefined : refusalBy(node, assignment.record);
+  const mayRun = ready || (record.container_id !== undefined && record.reason_code !== 'policy_refused');
+  return mayRun || !assignment ? undefined : refusalBy(node, assignment.record);
 }
 
 function leaves(managed: ManagedService, view: InstanceView, state: InstanceState, cause: string): Classified {

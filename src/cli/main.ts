@@ -2,6 +2,8 @@
 // photoncloud-ctl: runs the command line in this process, and exits with its code.
 import { spawnSync } from 'node:child_process';
 import { hostname, userInfo } from 'node:os';
+import { createInterface } from 'node:readline';
+import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
 import { runMain } from '#platform/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
@@ -9,11 +11,21 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Terminal } from './context.ts';
 import { runCommand } from './program.ts';
 
-function terminal(): Terminal {
+/** The answer is empty if the input ends first. */
+async function ask(question: string, signal: AbortSignal): Promise<string> {
+  process.stderr.write(question);
+  const lines = createInterface({ input: process.stdin, signal });
+  const { value = '' } = (await lines[Symbol.asyncIterator]().next()) as { value?: string };
+  lines.close();
+  return value;
+}
+
+function terminal(signal: AbortSignal): Terminal {
   const interactive = process.stdout.isTTY && process.env['TERM'] !== 'dumb';
   return {
     out: (line) => void process.stdout.write(line),
     err: (line) => void process.stderr.write(line),
+    ...(isatty(0) && isatty(2) && { ask: (question) => ask(question, signal) }),
     interactive,
     colour: interactive && !process.env['NO_COLOR'],
     columns: process.stdout.columns || 80,
@@ -64,7 +76,7 @@ await runMain({
   run: async (signal) => {
     try {
       const stdin = () => buffer(process.stdin);
-      const host = { env: process.env, stdin, terminal: terminal(), streams, operator: operator(), signal, become: becomeOurs };
+      const host = { env: process.env, stdin, terminal: terminal(signal), streams, operator: operator(), signal, become: becomeOurs };
       return await runCommand({ args: process.argv.slice(2), ...host });
     } finally {
       await flush();

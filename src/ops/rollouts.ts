@@ -6,7 +6,11 @@ import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
+import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from './context.ts';
+import { checkGranted } from './grants/plan.ts';
+import type { Consent } from './grants/requests.ts';
+import { writeWithGrant } from './grants/write.ts';
 import { type Changed, changeRecord, readValid } from './records/change.ts';
 import { entryOf, listKind, readOne } from './records/read.ts';
 import { obstacleOf } from './wait/rollout-progress.ts';
@@ -22,11 +26,29 @@ function checkRollsOut(service: Service): void {
   throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
 }
 
-async function changeService(context: OpContext, name: string, change: (service: Service) => Service): Promise<Changed> {
-  return changeRecord(context, 'service', [name], (service) => {
-    checkRollsOut(service);
-    return change(service);
-  });
+async function changeService(
+  context: OpContext,
+  name: string,
+  change: (service: Service) => Service,
+  write?: UpdateOptions['write'],
+): Promise<Changed> {
+  return changeRecord(
+    context,
+    'service',
+    [name],
+    (service) => {
+      checkRollsOut(service);
+      return change(service);
+    },
+    write,
+  );
+}
+
+/** Throws `GrantNeeded` if the rollout would start nothing. */
+async function checkMayStart(context: OpContext, name: string): Promise<void> {
+  const { record } = await readValid(context, 'service', [name]);
+  checkRollsOut(record);
+  await checkGranted(context, record);
 }
 
 function withPause(service: Service, paused: boolean): Service {
@@ -41,24 +63,34 @@ export function pauseRollout(context: OpContext, { service: name }: OfService): 
   return changeService(context, name, (service) => (updateOf(service).paused ? service : withPause(service, true)));
 }
 
-/** Continues a paused rollout. */
-export function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+/** Continues a paused rollout. Throws `GrantNeeded`. */
+export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  await checkMayStart(context, name);
   return changeService(context, name, (service) => (updateOf(service).paused ? withPause(service, false) : service));
 }
 
-/** Replaces every instance with a new one of the same spec, in a rollout. Throws `conflict` if the rollout is paused. */
-export function restartService(context: OpContext, { service: name }: OfService): Promise<Changed> {
+/**
+ * Replaces every instance with a new one of the same spec, in a rollout. Only an operator's restart lets a granted service follow its tag.
+ * Throws `GrantNeeded`, and `conflict` if the rollout is paused.
+ */
+export async function restartService(context: OpContext, { service: name }: OfService): Promise<Changed> {
+  await checkMayStart(context, name);
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
-  return changeService(context, name, (service) => {
-    if (updateOf(service).paused)
-      throw new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
-        where: `service/${name}`,
-        next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
-      });
-    raised ??= (service.restart ?? 0) + 1;
-    return { ...service, restart: Math.max(raised, service.restart ?? 0) };
-  });
+  return changeService(
+    context,
+    name,
+    (service) => {
+      if (updateOf(service).paused)
+        throw new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
+          where: `service/${name}`,
+          next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
+        });
+      raised ??= (service.restart ?? 0) + 1;
+      return { ...service, restart: Math.max(raised, service.restart ?? 0) };
+    },
+    writeWithGrant(context, {}),
+  );
 }
 
 async function revisionsOf(context: OpContext, name: string): Promise<Entry<ServiceRevision>[]> {
@@ -117,22 +149,34 @@ export interface Undone extends Changed {
   resumed: boolean;
 }
 
-/** Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws as `undoTarget`. */
-export async function undoRollout(context: OpContext, input: OfService & { toRevision?: string | undefined }): Promise<Undone> {
+/** Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget`. */
+export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
   const { service: name, toRevision } = input;
   const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
   const records = revisions.map(({ record }) => record);
   let target!: ServiceRevision;
   let resumed = false;
-  const changed = await changeService(context, name, (service) => {
-    target = undoTarget(service, records, status, toRevision);
-    resumed = updateOf(service).paused;
-    const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
-    const { extra_ports: _extraPorts, health: _health, ...others } = rest;
-    const { health: recorded, ...spec } = target.spec;
-    const health = healthOfRevision(service.health, recorded);
-    return { ...others, ...spec, ...(health && { health }) };
-  });
+  const changed = await changeService(
+    context,
+    name,
+    (service) => {
+      target = undoTarget(service, records, status, toRevision);
+      resumed = updateOf(service).paused;
+      const {
+        run: _run,
+        ports: _ports,
+        protocol: _protocol,
+        resources: _resources,
+        restart: _restart,
+        ...rest
+      } = withPause(service, false);
+      const { extra_ports: _extraPorts, health: _health, ...others } = rest;
+      const { health: recorded, ...spec } = target.spec;
+      const health = healthOfRevision(service.health, recorded);
+      return { ...others, ...spec, ...(health && { health }) };
+    },
+    writeWithGrant(context, { ...input, isUndo: true }),
+  );
   return { ...changed, target, resumed };
 }
 

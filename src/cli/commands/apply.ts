@@ -6,6 +6,7 @@ import type { Source } from '#ops/apply/manifest.ts';
 import { waitServices } from '#ops/wait/services.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printPreview, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/sources.ts';
@@ -27,12 +28,14 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
     .description('create or update records from YAML or JSON documents: {kind: Service, ...fields}')
     .addOption(fileOption())
     .option('--dry-run', 'show the changes without writing them', false)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
     .addOption(waitFlag())
     .action(
-      action(async (context, { dryRun, file, wait }) => {
+      action(async (context, { dryRun, file, wait, ...flags }) => {
         const sources = await read(file);
-        if (!dryRun) return apply(context, sources, wait);
-        printPreview(context, await diffDocuments(context, { sources }));
+        if (!dryRun) return apply(context, sources, flags, wait);
+        printPreview(context, await diffDocuments(context, { sources, laterRevisions: flags.laterRevisions }));
         return exitCodes.done;
       }),
     );
@@ -49,8 +52,8 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
     );
 }
 
-async function apply(context: Context, sources: readonly Source[], timeoutMs?: number): Promise<number> {
-  const written = await applyDocuments(context, { sources });
+async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
+  const written = await withConsent(context.terminal, flags, (consent) => applyDocuments(context, { sources, ...consent }));
   printWritten(context, written);
   const code = exitCodeOf(written);
   const targets = written.flatMap(({ id, kind, mod_revision: modRevision = 0 }) =>

@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { type EditTarget, readForEdit, writeEdit } from '#ops/apply/edit.ts';
+import type { Consent } from '#ops/grants/requests.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
 import { recordName } from '#cli/output/written.ts';
@@ -18,15 +20,17 @@ export function addEditCommand(program: Command, action: Action, env: Environmen
     .command('edit <kind> [id]')
     .description('edit a record in $EDITOR')
     .option('--force', 'also edit records of controllers and agents', false)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
     .action(
-      action((context, first, second, { force }) => {
+      action((context, first, second, { force, ...flags }) => {
         const { kind, ids } = splitKind(first, second === undefined ? [] : [second]);
-        return edit(context, { kind, id: ids[0], force }, env['VISUAL'] || env['EDITOR'] || 'vi');
+        return edit(context, { kind, id: ids[0], force }, flags, env['VISUAL'] || env['EDITOR'] || 'vi');
       }),
     );
 }
 
-async function edit(context: Context, target: EditTarget, editor: string): Promise<number> {
+async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
   const { base, document, text: broken, ...record } = await readForEdit(context, target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
   const file = join(dir, `${record.id.replaceAll('/', '-') || record.kind}.yaml`);
@@ -35,7 +39,8 @@ async function edit(context: Context, target: EditTarget, editor: string): Promi
   try {
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
-    const result = text === before ? { ...record, changed: false } : await writeEdit(context, { ...target, base, source: { file, text } });
+    const write = (consent: Consent) => writeEdit(context, { ...target, ...consent, base, source: { file, text } });
+    const result = text === before ? { ...record, changed: false } : await withConsent(context.terminal, flags, write);
     printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
   } catch (thrown) {
     if ((await readFile(file, 'utf8').catch(() => before)) === before) await rm(dir, { recursive: true });

@@ -3,6 +3,7 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { putRecord } from '#ops/apply/apply.ts';
 import { writableKind } from '#ops/records/kinds.ts';
 import type { Action } from '#cli/command.ts';
+import { allowFlag, laterFlag, withConsent } from '#cli/host-access.ts';
 import { exitCodeOf, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/sources.ts';
 
@@ -21,11 +22,14 @@ export function addPutCommand(program: Command, action: Action, stdin: () => Pro
     .option('-f, --file <file>', 'JSON or YAML', '-')
     .option('--expect <mod_revision>', 'fail if the record has changed since this revision', revision)
     .option('--force', 'write the record exactly as given, including fields and kinds of controllers and agents', false)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
     .action(
-      action(async (context, name, id, { expect, file, force }) => {
+      action(async (context, name, id, { expect, file, force, ...flags }) => {
         // Refuses a wrong kind before it waits for stdin.
         const kind = writableKind(name, force, 'write');
-        const written = await putRecord(context, { kind, id, expect, force, sources: await readSources(file, stdin) });
+        const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
+        const written = await withConsent(context.terminal, flags, (consent) => putRecord(context, { ...input, ...consent }));
         printWritten(context, written);
         return exitCodeOf(written);
       }),

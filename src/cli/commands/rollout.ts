@@ -6,6 +6,7 @@ import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutSta
 import { waitServices } from '#ops/wait/services.ts';
 import { type Action, idArgument, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import { printChange, printResult, printsData } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -33,8 +34,9 @@ export function addRolloutCommands(program: Command, action: Action): void {
     );
   command('undo', 'return to the previous revision')
     .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
+    .addOption(allowFlag())
     .addOption(waitFlag())
-    .action(action((context, service, { toRevision, wait }) => undo(context, service, toRevision, wait)));
+    .action(action((context, service, { toRevision, wait, ...flags }) => undo(context, service, flags, toRevision, wait)));
   command('restart', 'replace all instances without changing the service')
     .addOption(waitFlag())
     .action(
@@ -53,8 +55,10 @@ async function finish(context: Context, result: Changed, texts: { done: string; 
   return waitMs === undefined ? exitCodes.done : waitFor(context, result.id, result.mod_revision, waitMs);
 }
 
-async function undo(context: Context, service: string, toRevision?: string, waitMs?: number): Promise<number> {
-  const result = await undoRollout(context, { service, toRevision });
+async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
+  const result = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
+    undoRollout(context, { service, toRevision, ...consent }),
+  );
   const { target, resumed } = result;
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';

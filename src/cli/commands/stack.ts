@@ -7,6 +7,7 @@ import { listStacks, stackStatus } from '#ops/stacks/list.ts';
 import { isDone } from '#ops/stacks/state.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import type { Environment } from '#cli/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printStackEvent, servicesIn } from '#cli/output/stack.ts';
@@ -23,12 +24,14 @@ export function addStackCommands(program: Command, action: Action, env: Environm
   composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
     .addOption(waitFlag())
     .action(
-      action(async (context, stack, { dryRun, prune, wait, ...flags }) => {
+      action(async (context, stack, { allowHostAccess, dryRun, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
-        const input = { stack, prune, bundle: await collectBundle(flags, env, stack) };
-        return dryRun ? preview(context, input) : deploy(context, input, wait);
+        const input = { stack, prune, laterRevisions, bundle: await collectBundle(flags, env, stack) };
+        return dryRun ? preview(context, input) : deploy(context, input, { allowHostAccess, laterRevisions }, wait);
       }),
     );
   stacks
@@ -68,10 +71,12 @@ async function preview(context: Context, input: DeployInput): Promise<number> {
   return exitCodes.done;
 }
 
-async function deploy(context: Context, input: DeployInput, timeoutMs?: number): Promise<number> {
+async function deploy(context: Context, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
   const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
-  const deployed = await followCompose(shown.terminal, deployStack(context, input));
+  const deployed = await withConsent(shown.terminal, flags, (consent) =>
+    followCompose(shown.terminal, deployStack(context, { ...input, ...consent }), consent.confirmed !== undefined),
+  );
   if (!deployed) return exitCodes.invalid;
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed);

@@ -8,9 +8,9 @@ import { follow } from './result.ts';
 import { visible } from './table.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
-/** People see only the changes of services: policies follow from them. */
+/** People see only the changes of services and grants: policies follow from them. */
 export function servicesIn(changes: readonly PlannedChange[]): PlannedChange[] {
-  return changes.filter(({ kind }) => kind === 'service');
+  return changes.filter(({ kind }) => kind !== 'policy');
 }
 
 /** Prints findings, warnings and errors to stderr, and other progress to stdout. */
@@ -28,7 +28,7 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
       // The plan has named all other records.
       printDone(
         terminal,
-        event.records.filter(({ action, kind }) => kind === 'job-run' && action === 'created'),
+        event.records.filter(({ action, kind }) => kind === 'grant' || (kind === 'job-run' && action === 'created')),
       );
       return printWriteErrors(terminal, event.records);
     case 'deleted':
@@ -44,12 +44,21 @@ function printPlan(terminal: Terminal, changes: readonly PlannedChange[]): void 
   if (calls > 0) terminal.out(`and ${policies} these services call each other\n`);
 }
 
-/** Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error message. */
-export async function followCompose<R>(terminal: Terminal, operation: AsyncGenerator<StackEvent, R>): Promise<R | undefined> {
+/**
+ * Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error message.
+ * `isRepeated`: what comes before the plan was printed already.
+ */
+export async function followCompose<R>(
+  terminal: Terminal,
+  operation: AsyncGenerator<StackEvent, R>,
+  isRepeated = false,
+): Promise<R | undefined> {
   let isRefused = false;
+  let isNew = !isRepeated;
   return follow(operation, (event) => {
     isRefused ||= event.type === 'finding' && event.effect === 'refused';
-    printStackEvent(terminal, event);
+    isNew ||= event.type === 'planned';
+    if (isNew) printStackEvent(terminal, event);
   }).catch((thrown: unknown) => {
     if (isRefused && thrown instanceof PhotonError) return undefined;
     throw thrown;

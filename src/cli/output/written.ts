@@ -6,6 +6,7 @@ import type { Preview } from '#ops/apply/preview.ts';
 import { describeDifference } from '#ops/records/differences.ts';
 import type { Written } from '#ops/records/written.ts';
 import type { Context, Terminal } from '#cli/context.ts';
+import { printRequests } from '#cli/host-access.ts';
 import { printResult } from './result.ts';
 import { paint, type Tone, visible } from './table.ts';
 
@@ -90,6 +91,7 @@ export function printPreview(context: Context, preview: Preview, shown = preview
   printNotes(context.terminal, shown);
   printResult(context, preview, () => {
     for (const change of shown) printChange(context.terminal, change);
+    printRequests(context.terminal.out, preview.host_access);
     if (shown.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
   });
 }

@@ -1,8 +1,10 @@
 // Writes the records of documents, or previews the changes.
 // Guarantees: checks all documents before the first write. Each operation throws `invalid_record` with the problems of all documents,
 // `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
+// A write throws `GrantNeeded` if a document asks for host access that is neither granted nor confirmed.
 import { PhotonError } from '#model/errors.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { Consent } from '#ops/grants/requests.ts';
 import { parseWholeIds, writableKind } from '#ops/records/kinds.ts';
 import { checkExists } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
@@ -11,7 +13,7 @@ import { type Manifest, parseManifests, type Source } from './manifest.ts';
 import { type Preview, previewChanges } from './preview.ts';
 import { planChanges, writeChanges } from './write.ts';
 
-interface Documents {
+interface Documents extends Consent {
   sources: readonly Source[];
 }
 
@@ -22,13 +24,13 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
 }
 
 /** Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. */
-export async function applyDocuments(context: OpContext, { sources }: Documents): Promise<Written[]> {
-  return writeChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })));
+export async function applyDocuments(context: OpContext, { sources, ...consent }: Documents): Promise<Written[]> {
+  return writeChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })), consent);
 }
 
 /** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
-export async function diffDocuments(context: OpContext, { sources }: Documents): Promise<Preview> {
-  return previewChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })));
+export async function diffDocuments(context: OpContext, { sources, ...consent }: Documents): Promise<Preview> {
+  return previewChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })), consent);
 }
 
 /** The input of `putRecord`. The document may omit `kind` and `id`. */
@@ -55,5 +57,5 @@ export async function putRecord(context: OpContext, { expect, force, id, sources
     });
   }
   const guarded = expect === undefined ? manifest : { ...manifest, readAt: expect };
-  return writeChanges(context, await plan(context, [guarded], force === true));
+  return writeChanges(context, await plan(context, [guarded], force === true), input);
 }

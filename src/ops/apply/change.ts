@@ -1,6 +1,7 @@
 // A record that an operation is about to write, compared with the store.
 import type { AnyRecord } from '#model/kinds.ts';
 import type { Difference } from '#ops/records/differences.ts';
+import type { Subject } from '#ops/grants/plan.ts';
 import type { Written } from '#ops/records/written.ts';
 import type { WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
@@ -14,6 +15,8 @@ export interface Change {
   /** The mod_revision of the read; 0 if the record does not exist. */
   readAt: number;
   base: AnyRecord | undefined;
+  /** Whether `base` is the stored record, and not only its valid fields. */
+  isValid: boolean;
   record: AnyRecord;
   verdict: Verdict;
   differences: Difference[];
@@ -28,6 +31,11 @@ export interface Change {
 export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
   action: Verdict;
   differences: Difference[];
+}
+
+/** A change as the planning of grants reads it. */
+export function subjectOf({ base, isValid, manifest: { key, kind }, record }: Change): Subject {
+  return { kind, key, record, before: isValid ? base : undefined };
 }
 
 /** The plain data of a change. */

@@ -6,8 +6,9 @@ import { isObject, sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
+import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
+import { writeWithGrant } from '#ops/grants/write.ts';
 import type { Changed } from '#ops/records/change.ts';
 import { describeDifference, type Difference, differences } from '#ops/records/differences.ts';
 import { nameOf, parseWholeIds, writableKind } from '#ops/records/kinds.ts';
@@ -65,11 +66,11 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
 
 /**
  * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them. Throws
- * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields.
+ * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; and `GrantNeeded`.
  */
 export async function writeEdit(
   context: OpContext,
-  input: EditTarget & { base?: AnyRecord | undefined; source: Source },
+  input: EditTarget & Consent & { base?: AnyRecord | undefined; source: Source },
 ): Promise<Changed> {
   const { base, source } = input;
   const { kind, ids } = parseTarget(input);
@@ -79,6 +80,7 @@ export async function writeEdit(
   const edited = manifest.record;
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
+  let isMerged = false;
   const { before, changed, revision } = await updateRecord(
     context.store,
     keyOf(context.clusterId, kind, ...ids),
@@ -87,6 +89,7 @@ export async function writeEdit(
       const parsed = parseEntry(context.clusterId, kv);
       const current = parsed?.ok ? parsed.entry.record : undefined;
       const merged = whole(base && current ? mergeEdit(name, base, edited, current) : edited);
+      isMerged = kind === 'service' && !sameJson(merged, whole(edited));
       if (current && sameJson(current, merged)) return { keep: true };
       const checked = validateRecord(kind, merged, { unknownFields: 'keep' });
       if (!checked.ok)
@@ -97,8 +100,12 @@ export async function writeEdit(
         );
       return { put: encodeRecord(merged), ...(kv.lease !== '0' && { lease: kv.lease }) };
     },
-    { write: (write, text) => commitChange(context, write, text) },
-  );
+    // The operator has not seen the other writer's fields.
+    { write: (write, text) => writeWithGrant(context, isMerged ? {} : input)(write, text) },
+  ).catch((thrown: unknown) => {
+    if (!isMerged || !(thrown instanceof GrantNeeded)) throw thrown;
+    throw new PhotonError('conflict', `${name} was changed meanwhile, and needs a grant`, { next: 'Edit it again' });
+  });
   return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
 }
 

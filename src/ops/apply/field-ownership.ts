@@ -113,6 +113,7 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
   const notes: string[] = [];
   if (kind === 'node') takeDrain(desired, current as Fields | undefined, notes);
   if (kind === 'service' && current) keepRollout(desired, current as unknown as Fields);
+  if (kind === 'grant' && current) keepImage(desired, current as unknown as Fields);
   if (current) {
     const existing = current as unknown as Fields;
     for (const name of new Set([...Object.keys(existing), ...Object.keys(desired)])) {
@@ -179,6 +180,11 @@ function keepRollout(desired: Fields, current: Fields): void {
   const update = desired['update'] as Fields | undefined;
   const paused = (current['update'] as Fields | undefined)?.['paused'];
   if (update?.['paused'] === undefined && paused !== undefined) desired['update'] = { ...update, paused };
+}
+
+/** Keeps the image that the controller added to a grant, while the grant is for the same spec. */
+function keepImage(desired: Fields, { image, spec_sha256: spec }: Fields): void {
+  if (desired['image'] === undefined && image !== undefined && desired['spec_sha256'] === spec) desired['image'] = image;
 }
 
 /** Sets `updated_at` of a changed policy if the document omits it: among policies of equal rank, the newest wins. */

@@ -1,6 +1,6 @@
 // Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
 // Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
-import { type Change, type PlannedChange, plannedOf } from './change.ts';
+import { type Change, type PlannedChange, plannedOf, subjectOf } from './change.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -10,10 +10,15 @@ import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
 import type { OpContext } from '#ops/context.ts';
+import { type GrantChange, planGrants } from '#ops/grants/plan.ts';
+import type { AccessRequest, Consent } from '#ops/grants/requests.ts';
+import { differences } from '#ops/records/differences.ts';
 
 /** Changes, and what the controller would do after them. */
 export interface Preview {
   changes: PlannedChange[];
+  /** What an operator must confirm. The rest of the preview assumes that. */
+  host_access: AccessRequest[];
   /** Actions that only the changes cause. */
   actions: Pick<ClusterAction, 'kind' | 'key' | 'reason'>[];
   blocked: Pick<Blocked, 'key' | 'reason' | 'message'>[];
@@ -32,19 +37,25 @@ const timers: ReadonlySet<string> = new Set([rolloutReason, 'job_timer', 'schedu
 const maxPasses = 8;
 
 /** Runs the controller's planner with and without the changes, and returns the difference. */
-export async function previewChanges(context: OpContext, changes: readonly Change[]): Promise<Preview> {
+export async function previewChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Preview> {
+  const grants = await planGrants(context, changes.map(subjectOf), consent);
   const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
   const without = passes(context, new Draft(context.clusterId, kvs), revision);
   const draft = new Draft(context.clusterId, kvs);
   for (const { manifest, record, verdict } of changes) {
     if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
   }
+  for (const { write } of grants.changes) {
+    if (write.value === undefined) draft.remove(write.key);
+    else draft.put(write.key, write.value, revision + 1);
+  }
   const withChanges = passes(context, draft, revision + 1);
   const dueActions = new Set(without.actions.map(nameOfAction));
   const waiting = new Set(without.blocked.map(nameOfBlocked));
   const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
   return {
-    changes: changes.map(plannedOf),
+    changes: [...changes.map(plannedOf), ...grants.changes.map(plannedGrant)],
+    host_access: grants.requests,
     // Later passes write the same status again: show it once.
     actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(({ kind, key, reason }) => ({
       kind,
@@ -57,6 +68,11 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
     due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
     rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),
   };
+}
+
+function plannedGrant({ after, before, service, write: { expect, key } }: GrantChange): PlannedChange {
+  const changed = differences(before ?? {}, after ?? {});
+  return { kind: 'grant', id: service, key, action: expect === 0 ? 'create' : 'update', differences: changed };
 }
 
 function nameOfAction(action: ClusterAction): string {

@@ -2,14 +2,15 @@
 // Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to the operator's fields
 // as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
 import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
-import { commitChange } from '#ops/audit/commit.ts';
+import { commitGranted, confirmedGrants, type GrantChange } from '#ops/grants/plan.ts';
+import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { addWarnings } from './warnings.ts';
 import type { OpContext } from '#ops/context.ts';
 import { testWrite } from '#ops/records/write-access.ts';
@@ -20,7 +21,7 @@ import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/records/history.ts';
 import type { Written } from '#ops/records/written.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
-import type { Change, Verdict } from './change.ts';
+import { type Change, subjectOf, type Verdict } from './change.ts';
 
 /** Limit of retries for a record that other writers change at the same time. */
 const maxRounds = 20;
@@ -88,6 +89,7 @@ function decide(
     manifest,
     readAt: kv?.modRevision ?? 0,
     base: base?.record,
+    isValid: base?.valid === true,
     record: desired.record,
     verdict,
     differences: differences(base?.record ?? {}, desired.record),
@@ -158,9 +160,14 @@ async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue 
   }
 }
 
-/** Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of the changes. */
-export async function writeChanges(context: OpContext, changes: readonly Change[]): Promise<Written[]> {
+/**
+ * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of the changes, then
+ * those of the grants that they need. Throws as `confirmedGrants`, before the first write.
+ */
+export async function writeChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Written[]> {
   const results = new Map<Manifest, Written>();
+  const granted: Written[] = [];
+  let grants = await confirmedGrants(context, changes.map(subjectOf), consent);
   let open = [...changes];
   // The first record of each kind: rights depend on nothing else.
   const kinds = new Map(
@@ -168,30 +175,44 @@ export async function writeChanges(context: OpContext, changes: readonly Change[
   );
   if (kinds.size > 1) await testWrite(context.store, [...kinds.values()]);
   for (let round = 0; open.length > 0; round++) {
-    const writing = open.filter((change) => change.verdict !== 'unchanged');
-    for (const change of open) {
-      if (change.verdict === 'unchanged') results.set(change.manifest, done(change, change.readAt));
-    }
-    const outcomes = await Promise.all(
-      writing.map(({ manifest: { key }, record, readAt, base }) =>
-        commitChange(context, { key, value: encodeRecord(record), expect: readAt }, readAt === 0 ? undefined : JSON.stringify(base ?? {})),
-      ),
+    const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
+    const settled = await Promise.all(
+      open.map(async (change) => {
+        const { base, manifest, readAt, record, verdict } = change;
+        const grant = grantOf.get(manifest.key);
+        if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
+        const write = { key: manifest.key, expect: readAt, ...(verdict !== 'unchanged' && { value: encodeRecord(record) }) };
+        const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
+        if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
+        return { manifest, next: settle(context, change, outcome, round) };
+      }),
     );
     open = [];
-    for (const [at, change] of writing.entries()) {
-      const next = settle(context, change, outcomes[at], round);
+    for (const { manifest, next } of settled) {
       if ('verdict' in next) open.push(next);
-      else results.set(change.manifest, next);
+      else results.set(manifest, next);
     }
+    // Grant documents still count for their services.
+    const subjects = [...open, ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest))].map(subjectOf);
+    grants = await confirmedGrants(context, subjects, consent).catch((thrown: unknown) => {
+      const error = thrown instanceof GrantNeeded ? new PhotonError('conflict', 'its grant was changed meanwhile') : asPhotonError(thrown);
+      for (const change of open.splice(0)) results.set(change.manifest, failed(change, error));
+      return [];
+    });
   }
-  return changes.flatMap((change) => results.get(change.manifest) ?? []);
+  return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...granted];
+}
+
+function writtenGrant({ after, service, write: { expect, key } }: GrantChange, revision: number): Written {
+  const record = { kind: 'grant', id: service, key } as const;
+  return after ? { ...record, action: expect === 0 ? 'created' : 'updated', mod_revision: revision } : { ...record, action: 'deleted' };
 }
 
 /** The result of a write, or a new change to write if only controllers or agents have changed the record. */
-function settle(context: OpContext, change: Change, outcome: Outcome | undefined, round: number): Written | Change {
-  if (outcome?.status === 'done') return done(change, outcome.revision);
-  if (outcome?.status === 'failed') return failed(change, outcome.error);
-  if (outcome?.status !== 'conflict') return failed(change, new PhotonError('internal', 'the store returned no result for the write'));
+function settle(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
+  if (outcome.status === 'done') return done(change, change.verdict === 'unchanged' ? change.readAt : outcome.revision);
+  if (outcome.status === 'failed') return failed(change, outcome.error);
+  if (outcome.status !== 'conflict') return failed(change, new PhotonError('internal', 'the store returned no result for the write'));
   const { manifest, facts, whole } = change;
   const kv = outcome.current.get(manifest.key);
   const current = kv && parseEntry(context.clusterId, kv);
@@ -200,6 +221,8 @@ function settle(context: OpContext, change: Change, outcome: Outcome | undefined
       action: 'conflict',
       error: { code: 'conflict', message, where: manifest.where, next: 'Read it again and repeat the change' },
     });
+  // Only its grant has changed, for example when the controller added the image.
+  if ((kv?.modRevision ?? 0) === change.readAt && round < maxRounds) return change;
   if (!kv) return conflict('was deleted meanwhile');
   if (!current?.ok) return conflict('was replaced by an invalid record meanwhile');
   const decided = decide(context, manifest, kv, facts, whole);

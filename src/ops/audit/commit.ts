@@ -48,7 +48,8 @@ export function commitChange(context: OpContext, write: Write, before: string | 
   return commitActs(context, { writes: [write] }, [changeOf(context, write, before)]);
 }
 
-function commitActs({ audit, operator }: OpContext, group: WriteGroup, acts: readonly OwnAct[]): Promise<Outcome> {
+/** Writes the group together with its audit records. Never rejects. */
+export function commitActs({ audit, operator }: OpContext, group: WriteGroup, acts: readonly OwnAct[]): Promise<Outcome> {
   return audit.commit(
     group,
     acts.map((act) => ({ ...act, actor: operator, result: 'done' })),

@@ -6,6 +6,7 @@ import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
+import { checkGranted } from '#ops/grants/plan.ts';
 import { type Changed, changeRecord, readValid } from '#ops/records/change.ts';
 import { parseWholeIds } from '#ops/records/kinds.ts';
 import { documentOf } from '#ops/records/read.ts';
@@ -20,7 +21,10 @@ export type RunDocument = JobRun & { kind: string; mod_revision: number };
 /** The longest possible delay of a timer. */
 const forEverMs = 2 ** 31 - 1;
 
-/** Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, and `unsupported` if the service is not a job. */
+/**
+ * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, and `unsupported` if the service is not
+ * a job.
+ */
 export async function runJob(context: OpContext, { job }: { job: string }): Promise<Changed> {
   const { record: service } = await readValid(context, 'service', [job]);
   if (service.kind !== 'job') {
@@ -29,6 +33,7 @@ export async function runJob(context: OpContext, { job }: { job: string }): Prom
       next: 'To run it to completion, apply it with kind: Job',
     });
   }
+  await checkGranted(context, service);
   const { modRevision, run } = await createRun(context, job);
   return { kind: 'job-run', id: `${job}/${run.run_id}`, changed: true, mod_revision: modRevision };
 }

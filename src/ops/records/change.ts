@@ -6,7 +6,7 @@ import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { updateRecord } from '#store/update.ts';
+import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/context.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import { sameJson } from '#model/json.ts';
@@ -47,12 +47,13 @@ export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): Rec
   throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
 }
 
-/** Changes a record with its audit record; may call `change` several times. Throws `not_found` or `invalid_record`. */
+/** Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as `write`. */
 export async function changeRecord<K extends Kind>(
   context: OpContext,
   kind: K,
   ids: readonly string[],
   change: (record: RecordByKind[K]) => RecordByKind[K],
+  write: UpdateOptions['write'] = (one, text) => commitChange(context, one, text),
 ): Promise<Changed> {
   const name = nameOf(kind, ids);
   const all = await listKind(context, kind);
@@ -73,7 +74,7 @@ export async function changeRecord<K extends Kind>(
       }
       return { put: encodeRecord(next), ...(kv.lease !== '0' && { lease: kv.lease }) };
     },
-    { write: (write, text) => commitChange(context, write, text) },
+    { write },
   );
   return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision) };
 }

@@ -7,11 +7,13 @@ import { PhotonError } from '#model/errors.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
-import { type Change, plannedOf } from '#ops/apply/change.ts';
+import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';
+import { confirmedGrants } from '#ops/grants/plan.ts';
+import type { Consent } from '#ops/grants/requests.ts';
 import { createRun, runRows } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
 import { deleteFound } from '#ops/records/delete.ts';
@@ -26,7 +28,7 @@ import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
 
 /** The input of `deployStack` and `diffStack`. */
-export interface DeployInput {
+export interface DeployInput extends Consent {
   stack: string;
   bundle: ComposeBundle;
   /** Also deletes the services that the compose files no longer have. */
@@ -53,17 +55,19 @@ async function* planStack(
 export async function* diffStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const { changes, left } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
-  return { ...(await previewChanges(context, changes)), warnings };
+  return { ...(await previewChanges(context, changes, input)), warnings };
 }
 
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
- * Throws `invalid_record` after the findings if a key is refused, and `invalid_argument` if a record belongs to another stack or to none.
+ * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none, and
+ * `GrantNeeded`.
  */
 export async function* deployStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
   const { changes, left, present } = yield* planStack(context, input);
+  await confirmedGrants(context, changes.map(subjectOf), input);
   yield { type: 'planned', changes: changes.map(plannedOf) };
-  const written = yield* write(context, changes);
+  const written = yield* write(context, changes, input);
   if (!isComplete(written)) return written;
   const prune = input.prune === true;
   if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
@@ -106,10 +110,10 @@ function refuseForeign(stack: string, changes: readonly Change[]): void {
 }
 
 /** Jobs start before the services that wait for them change: these would otherwise start after a run of the previous revision. */
-async function* write(context: OpContext, changes: readonly Change[]): AsyncGenerator<StackEvent, Written[]> {
+async function* write(context: OpContext, changes: readonly Change[], consent: Consent): AsyncGenerator<StackEvent, Written[]> {
   const isFirst = (change: Change): boolean => !isService(change) || isJob(change);
   const others = changes.filter((change) => !isFirst(change));
-  const first = await writeChanges(context, changes.filter(isFirst));
+  const first = await writeChanges(context, changes.filter(isFirst), consent);
   yield { type: 'written', records: first };
   if (!isComplete(first)) {
     const message = 'The other services were not changed, because they come after jobs and policies; to continue, deploy again';
@@ -122,7 +126,7 @@ async function* write(context: OpContext, changes: readonly Change[]): AsyncGene
     runs.push(run);
     yield { type: 'written', records: [run] };
   }
-  const last = await writeChanges(context, others);
+  const last = await writeChanges(context, others, consent);
   yield { type: 'written', records: last };
   return [...first, ...last, ...runs];
 }

@@ -1,0 +1,192 @@
+// Plans the grants that go with changes of services, registered instances and runs of jobs.
+// Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
+import { canonicalJson, sha256Hex } from '#model/digest.ts';
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Grant, Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { AnyRecord } from '#model/kinds.ts';
+import { timestamp } from '#model/time.ts';
+import { validateRecord } from '#model/validation/validate.ts';
+import { describeProblem } from '#model/validation/problem.ts';
+import { changeOf, commitActs } from '#ops/audit/commit.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf } from '#ops/records/read.ts';
+import { escapeInvisible } from '#plan/access/describe-access.ts';
+import { gapAfter, grantAfter, grantVerdict, requestedWorkload, type ServiceChange, termsAfter } from '#plan/access/grant-changes.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import { accessBeyond } from '#plan/access/host-access.ts';
+import { policyRefusal } from '#plan/access/node-policy.ts';
+import type { Outcome, Write } from '#store/commit.ts';
+import { GrantRecords, type Pending, serviceOf } from './records.ts';
+import { type AccessRequest, type Consent, GrantNeeded } from './requests.ts';
+
+/** A record of an operation, changed or not. */
+export interface Subject extends Pending {
+  /** The stored record; undefined if it is absent or invalid. */
+  before: AnyRecord | undefined;
+}
+
+/** The write of a grant. */
+export interface GrantChange {
+  service: string;
+  /** Key of the record in whose transaction it is written. */
+  with: string;
+  write: Write;
+  before: Grant | undefined;
+  /** Undefined if it is deleted. */
+  after: Grant | undefined;
+}
+
+/** `changes` assumes that an operator confirms all `requests`. */
+export interface GrantPlan {
+  changes: GrantChange[];
+  requests: AccessRequest[];
+  /** False if there are requests, and this person can't confirm them. */
+  mayGrant: boolean;
+}
+
+/** `isUndo`: as in `ServiceChange`. */
+export type GrantOptions = Consent & { isUndo?: boolean };
+
+/** Writes nothing. Throws `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not cover its service. */
+export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+  const records = new GrantRecords(context, subjects);
+  const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
+  for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
+    const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
+    if (!found) continue;
+    const { change, carrier } = found;
+    await checkPolicies(records, change.after);
+    if (own.some(({ kind }) => kind === 'grant')) {
+      await checkDocument(records, change, own);
+      continue;
+    }
+    const verdict = grantVerdict(change);
+    if (verdict === 'keep') continue;
+    const mayGrant = await records.mayGrant();
+    if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
+    if (!mayGrant) plan.mayGrant = false;
+    if (!mayGrant || verdict === 'ask') plan.requests.push(requestOf(change));
+    plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
+  }
+  return plan;
+}
+
+/** As `planGrants`, and throws `GrantNeeded` unless an operator has confirmed every request. */
+export async function confirmedGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantChange[]> {
+  const { changes, mayGrant, requests } = await planGrants(context, subjects, options);
+  if (!mayGrant || requests.some(({ id }) => !options.confirmed?.includes(id))) throw new GrantNeeded(requests, mayGrant);
+  return changes;
+}
+
+/** Undefined if the subjects of a service have nothing to do with its grant. */
+async function changeOfService(
+  records: GrantRecords,
+  name: string,
+  own: readonly Subject[],
+  { isUndo = false, laterRevisions = false }: GrantOptions,
+): Promise<{ change: ServiceChange; carrier: string } | undefined> {
+  const given = own.find(({ kind }) => kind === 'service');
+  const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
+  const carrier = given ?? other;
+  if (!carrier) return undefined;
+  const after = (given?.record as Service | undefined) ?? (await records.valid('service', name))[0];
+  if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
+  const before = given ? (given.before as Service | undefined) : after;
+  if (after.run && [after, before].every((one) => !one || workloadOfService(one).access.length === 0)) return undefined;
+  const { registered } = await records.requested(after);
+  if (!after.run && !before?.run && registered.length === 0) return undefined;
+  const [[grant], revisions] = await Promise.all([records.valid('grant', name), records.valid('revision', name)]);
+  return { change: { grant, before, after, registered, revisions, isUndo, laterRevisions }, carrier: carrier.key };
+}
+
+/** No grant goes beyond the policy of a node. A node without a policy has not reported it yet. */
+async function checkPolicies(records: GrantRecords, service: Service): Promise<void> {
+  const { name, run } = service;
+  if (!run || workloadOfService(service).access.length === 0) return;
+  const nodes = await records.valid('node');
+  const refusals = nodes.flatMap(({ node_id: node, policy = {} }) => {
+    const refusal = policyRefusal(policy, { run });
+    return refusal ? [`${node} refuses ${escapeInvisible(refusal.value)} (policy.${refusal.rule})`] : [];
+  });
+  if (nodes.length === 0 || refusals.length < nodes.length) return;
+  throw new PhotonError(
+    'invalid_argument',
+    `the policy of every node refuses it: ${refusals.slice(0, 3).join('; ')}; nothing was written`,
+    {
+      where: `service/${name}`,
+      next: 'Allow it under [policy] in the configuration of an agent and restart that agent, or remove it from the service',
+    },
+  );
+}
+
+/** A Grant document is written as it is, so it must cover its service. */
+async function checkDocument(records: GrantRecords, change: ServiceChange, own: readonly Subject[]): Promise<void> {
+  const { after } = change;
+  const gap = gapAfter(change);
+  const stored = own.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
+  if (gapAfter({ ...change, grant: stored }) && !(await records.mayGrant()))
+    throw new GrantNeeded([requestOf({ ...change, grant: stored })], false);
+  if (!gap) return;
+  const expected = {
+    grant: 'a grant',
+    access: `access: ${escapeInvisible(gap.access.join(', '))}`,
+    spec: `spec_sha256: ${workloadOfService(after).spec}, or later_revisions: true`,
+    image: `image: ${requestedWorkload(after, change).image}`,
+    placement: 'no role and no constraint that the service lacks',
+  }[gap.lacks];
+  throw new PhotonError('invalid_argument', `does not cover service/${after.name}; nothing was written`, {
+    where: `grant/${after.name}`,
+    expected,
+  });
+}
+
+function requestOf(change: ServiceChange): AccessRequest {
+  const terms = termsAfter(change);
+  const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
+  const executes = Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name)));
+  const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
+  const granted = terms.access.filter((one) => !beyond.includes(one));
+  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes };
+}
+
+async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {
+  const { name: service } = change.after;
+  const [found] = await records.stored('grant', service);
+  const next = grantAfter(change, await records.inUse(service));
+  const after = next && { ...next, granted_by: context.operator, granted_at: timestamp(context.clock.now()) };
+  const checked = after && validateRecord('grant', after, { unknownFields: 'refuse' });
+  if (checked && !checked.ok)
+    throw new PhotonError('invalid_record', `its grant would be invalid: ${checked.problems.map(describeProblem).join('; ')}`, {
+      where: `service/${service}`,
+      next: 'Wait until the instances of previous revisions have ended',
+    });
+  const expect = found ? (found.ok ? found.entry : found.invalid).modRevision : 0;
+  const write = { key: keyOf(context.clusterId, 'grant', service), expect, ...(after && { value: encodeRecord(after) }) };
+  return { service, write, before: found && (entryOf(found)?.record as Grant | undefined), after };
+}
+
+/**
+ * Writes a record and its grant in one audited transaction. `before`: the text of the record. A write without `value` is only compared.
+ * Never rejects.
+ */
+export function commitGranted(context: OpContext, write: Write, before: string | undefined, grant?: GrantChange): Promise<Outcome> {
+  const own = write.value === undefined ? [] : [{ write, before }];
+  const writes = grant
+    ? [...own, { write: grant.write, before: grant.write.expect === 0 ? undefined : JSON.stringify(grant.before ?? {}) }]
+    : own;
+  const guards = own.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
+  return commitActs(
+    context,
+    { writes: writes.map((one) => one.write), guards },
+    writes.map((one) => changeOf(context, one.write, one.before)),
+  );
+}
+
+/** Throws `GrantNeeded` if the stored service would not be placed, and as `planGrants`. For operations that can't confirm. */
+export async function checkGranted(context: OpContext, service: Service): Promise<void> {
+  const subject = { kind: 'service', key: keyOf(context.clusterId, 'service', service.name), record: service, before: service } as const;
+  const { mayGrant, requests } = await planGrants(context, [subject], {});
+  if (requests.length > 0) throw new GrantNeeded(requests, mayGrant, `photoncloud-ctl grant add ${service.name}`);
+}

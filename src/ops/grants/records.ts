@@ -1,0 +1,85 @@
+// Reads the records that decisions about grants need.
+// Guarantees: lists each kind at most once, and only if a decision asks for it.
+import type { Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+import type { OpContext } from '#ops/context.ts';
+import { isOver } from '#ops/jobs/progress.ts';
+import { entryOf, type Found, listKind } from '#ops/records/read.ts';
+import { testWrite } from '#ops/records/write-access.ts';
+import type { InUse, Requested } from '#plan/access/grant-changes.ts';
+
+/** A record that an operation is about to write. */
+export interface Pending {
+  kind: Kind;
+  key: string;
+  record: RecordByKind[Kind];
+}
+
+/** The records of a cluster, as they are after the pending writes. */
+export class GrantRecords {
+  readonly #context: OpContext;
+  readonly #pending: readonly Pending[];
+  readonly #lists = new Map<Kind, Promise<Found[]>>();
+  #mayGrant: Promise<boolean> | undefined;
+
+  constructor(context: OpContext, pending: readonly Pending[] = []) {
+    this.#context = context;
+    this.#pending = pending;
+  }
+
+  /** The stored records of a kind, also invalid ones; with `service`, only its own. */
+  async stored(kind: Kind, service?: string): Promise<Found[]> {
+    const all = this.#lists.get(kind) ?? listKind(this.#context, kind);
+    this.#lists.set(kind, all);
+    return (await all).filter((found) => {
+      const ids: Readonly<Record<string, string>> = found.ok ? found.ids : found.invalid.ids;
+      return service === undefined || (ids['service'] ?? ids['name']) === service;
+    });
+  }
+
+  /** The valid records of a kind, with the pending ones; with `service`, only its own. */
+  async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
+    const stored = (await this.stored(kind, service)).flatMap((found) => entryOf(found) ?? []);
+    const pending = this.#pending.filter((one) => one.kind === kind && (service === undefined || serviceOf(one) === service));
+    return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
+  }
+
+  async requested({ name, run }: Service): Promise<Requested> {
+    if (run) return { revisions: await this.valid('revision', name), registered: [] };
+    // The controller ends the instances that it has started.
+    const instances = (await this.valid('instance', name)).filter(({ pinned, revision }) => revision === undefined || pinned);
+    const nodes = instances.length === 0 ? [] : await this.valid('node');
+    const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
+    return { revisions: [], registered };
+  }
+
+  async inUse(name: string): Promise<InUse> {
+    const kinds = ['assignment', 'service-status', 'job-run', 'revision'] as const;
+    const found = await Promise.all(kinds.map((kind) => this.stored(kind, name)));
+    return {
+      assignments: await this.valid('assignment', name),
+      fromRevision: (await this.valid('service-status', name))[0]?.rollout?.from_revision,
+      runs: (await this.valid('job-run', name)).filter((run) => !isOver(run)),
+      isIncomplete: found.flat().some(({ ok }) => !ok),
+    };
+  }
+
+  /** Whether the store lets this person write grants. */
+  mayGrant(): Promise<boolean> {
+    const { clusterId, store } = this.#context;
+    return (this.#mayGrant ??= testWrite(store, [keyOf(clusterId, 'grant', 'any')]).then(
+      () => true,
+      (thrown: unknown) => {
+        if (thrown instanceof PhotonError && thrown.code === 'store_denied') return false;
+        throw thrown;
+      },
+    ));
+  }
+}
+
+/** The service that a record belongs to; undefined if it belongs to none. */
+export function serviceOf({ kind, record }: Omit<Pending, 'key'>): string | undefined {
+  return kind === 'service' ? (record as Service).name : (record as { service?: string }).service;
+}

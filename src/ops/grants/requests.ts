@@ -1,0 +1,40 @@
+// The host access that a change asks for, and the operator's answer.
+import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
+import type { GrantTerms } from '#plan/access/grant-changes.ts';
+
+/** The answer of an operator; part of the input of each operation that writes a service or registers an instance. */
+export interface Consent {
+  /** The `id` of each request that the operator has confirmed. */
+  confirmed?: readonly string[];
+  /** New grants hold for every later image and command. */
+  laterRevisions?: boolean;
+}
+
+/** A grant that needs an operator's confirmation. */
+export interface AccessRequest extends GrantTerms {
+  /** Digest of the terms and of `executes`: a confirmation holds for nothing else. */
+  id: string;
+  /** The part of `access` that the present grant has already. */
+  granted: string[];
+  /** The fields of the service that decide what executes. */
+  executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'mesh_mode'>>;
+}
+
+/** Nothing was written. If `mayGrant`, the same call succeeds with the ids of `requests` as `confirmed`. */
+export class GrantNeeded extends PhotonError {
+  readonly requests: readonly AccessRequest[];
+  readonly mayGrant: boolean;
+
+  /** `command`: grants it, if this operation can't. */
+  constructor(requests: readonly AccessRequest[], mayGrant: boolean, command?: string) {
+    const names = requests.map(({ service }) => service).join(', ');
+    const problem = mayGrant ? 'is not granted' : 'is not granted, and only an operator can grant it';
+    const how = command === undefined ? 'run this command with --allow-host-access' : `run: ${command}`;
+    super('invalid_argument', `the host access of ${names} ${problem}; nothing was written`, {
+      next: mayGrant ? `To grant it, ${how}` : `Ask an operator to check it, and to ${how}`,
+    });
+    this.requests = requests;
+    this.mayGrant = mayGrant;
+  }
+}

@@ -1,0 +1,109 @@
+// Says in plain words what host access permits. Pure.
+// Guarantees: the result is one line without control characters. An access that is not known to be limited is not called limited: the words
+// inform an operator, and enforce nothing.
+import { parseAccess } from './host-access.ts';
+
+const fullControl = 'full control of the machine';
+
+/** Each path, what is below it and the directories above it lead to root, even if read-only: sockets, keys and devices. */
+const controlling = [
+  '/run',
+  '/var/run',
+  '/etc/shadow',
+  '/etc/ssh',
+  '/etc/photoncloud',
+  '/proc',
+  '/dev',
+  '/root',
+  '/var/lib/docker',
+  '/var/lib/containerd',
+  '/var/lib/etcd',
+];
+const ownData = /^\/var\/lib\/(photoncloud|chainfire)/;
+
+/** Root executes or trusts their files. */
+const executed = [
+  '/etc',
+  '/usr',
+  '/bin',
+  '/sbin',
+  '/lib',
+  '/lib32',
+  '/lib64',
+  '/boot',
+  '/sys',
+  '/opt',
+  '/home',
+  '/var/spool',
+  '/var/lib/dpkg',
+];
+
+/** Drivers that give no way to the machine's memory or disks. */
+const limitedDevices = /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
+
+const limitedCapabilities: Readonly<Record<string, string>> = {
+  NET_ADMIN: 'changes interfaces, routes and the packet filter of its network',
+  NET_BROADCAST: 'sends broadcasts',
+  IPC_LOCK: 'locks any amount of memory',
+  SYS_NICE: 'raises its priority above other programs',
+  SYS_RESOURCE: 'exceeds limits and quotas',
+  SYS_TIME: "sets the machine's clock",
+  SYS_PTRACE: 'controls every process that it sees',
+  SYSLOG: "reads the kernel's log",
+};
+
+function overlaps(path: string, other: string): boolean {
+  return path === '/' || `${path}/`.startsWith(`${other}/`) || `${other}/`.startsWith(`${path}/`);
+}
+
+function describePath(path: string, isWritable: boolean): [string, string] {
+  const readOnly = isWritable ? '' : ', even read-only';
+  const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
+  if (path.endsWith('.sock') || ownData.test(path) || controlling.some((one) => overlaps(path, one)))
+    return [`${subject}${readOnly}`, fullControl];
+  if (!isWritable) return [`${path}, read-only`, 'reads every file there as root, and uses every socket there'];
+  if (executed.some((one) => overlaps(path, one))) return [`${path}, writable`, fullControl];
+  return [`${path}, writable`, 'reads, changes and deletes every file there as root, and uses every socket there'];
+}
+
+function describeUser(user: string): string {
+  if (user.split(':').some((part) => /^(0+|root|docker|disk|shadow|sudo|wheel|lxd)$/.test(part))) return fullControl;
+  return 'uses all files and processes of this user and group';
+}
+
+function partsOf(access: string): [string, string] {
+  const { kind, value } = parseAccess(access);
+  switch (kind) {
+    case 'read':
+    case 'write':
+      return describePath(value, kind === 'write');
+    case 'volume':
+      return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
+    case 'device':
+      return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
+    case 'gpu':
+      return [`the GPU ${value}`, 'uses it and its driver directly'];
+    case 'capability':
+      return [`the capability ${value}`, limitedCapabilities[value] ?? `may give ${fullControl}`];
+    case 'user':
+      return [`the machine's user ${value}`, describeUser(value)];
+    case 'loopback':
+      return [`port ${value} on the machine's loopback address`, 'callers and routes of the service reach the program that listens there'];
+    case 'network':
+      return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
+    case 'pid':
+      return ["the machine's processes", 'sees them all with their arguments, and ends those of its user'];
+    default:
+      return ['a privileged container', fullControl];
+  }
+}
+
+/** `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
+export function describeHostAccess(access: string): string {
+  return escapeInvisible(partsOf(access).join(': '));
+}
+
+/** Escapes characters with which a text could hide or reorder what an operator confirms. */
+export function escapeInvisible(text: string): string {
+  return text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+}

@@ -1,0 +1,173 @@
+// Decides what a change of a service does to its grant. Pure.
+// Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
+// that the service did not have, and nothing that a deployer wrote without a grant.
+import { appAddrOf, extraPortsOf, meshModeOf } from '#model/defaults.ts';
+import { canonicalJson, revisionOf, sha256Hex } from '#model/digest.ts';
+import type { Assignment, Grant, JobRun, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { endingOf, healthNow } from '#plan/cluster/services/assignments.ts';
+import { type GrantGap, requestGap, runGap, type Workload, workloadOfAssignment, workloadOfService } from './grants.ts';
+import { accessBeyond, loopbackAccessOf } from './host-access.ts';
+
+/** The records of one service that show what it requests. */
+export interface Requested {
+  revisions: readonly ServiceRevision[];
+  /** Its registered instances, each with the record of its node if that is known. */
+  registered: readonly { instance: Pick<ServiceInstance, 'ip' | 'port'>; node: Pick<Node, 'app_addr'> | undefined }[];
+}
+
+/** What a service requests: its revision, with the image if that is recorded; without `run`, the ports of its registered instances. */
+export function requestedWorkload(service: Service, { registered, revisions }: Requested): Workload {
+  if (!service.run) {
+    const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
+    const access = registered.flatMap(({ instance: { ip, port }, node = {} }) =>
+      loopbackAccessOf(meshModeOf(service) === 'none' ? ip : appAddrOf(node), [port, ...extra]),
+    );
+    return { access: [...new Set(access)].sort() };
+  }
+  const id = revisionOf(service);
+  const recorded = revisions.find(({ revision }) => revision === id);
+  return withImage(workloadOfService(service), recorded && imageOf(recorded));
+}
+
+function imageOf({ image_digest: digest, spec }: ServiceRevision): string | undefined {
+  return digest ?? spec.run.image;
+}
+
+function withImage(workload: Workload, image: string | undefined): Workload {
+  return image === undefined ? workload : { ...workload, image };
+}
+
+/** A change of a service, or of its registered instances. */
+export interface ServiceChange extends Requested {
+  grant: Grant | undefined;
+  /** The stored record; undefined if it is absent or invalid. */
+  before: Service | undefined;
+  after: Service;
+  /** The grant is to hold for later revisions. */
+  laterRevisions: boolean;
+  /** `after` has the spec of a recorded revision, which a deployer may have written. */
+  isUndo: boolean;
+}
+
+/** `keep` the grant as it is, `renew` it without a question, or `ask` an operator. */
+export type GrantVerdict = 'keep' | 'renew' | 'ask';
+
+/** Why the present grant does not cover the changed service; undefined if it does. */
+export function gapAfter(change: ServiceChange): GrantGap | undefined {
+  return requestGap(change.grant, change.after, requestedWorkload(change.after, change));
+}
+
+/** What an operator's change does to the grant. */
+export function grantVerdict(change: ServiceChange): GrantVerdict {
+  const { after, before, grant, isUndo, laterRevisions } = change;
+  const requested = requestedWorkload(after, change);
+  if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
+  const isCovered = gapAfter(change) === undefined;
+  if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
+  const had = workloadOfService(before).access;
+  if (!isCovered) {
+    const isKnown = !isUndo || runGap(grant, requested) === undefined;
+    return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
+  }
+  const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
+  const pinsAgain = grant.image !== undefined && before.restart !== after.restart;
+  return isNarrower || pinsAgain ? 'renew' : 'keep';
+}
+
+/** A confined record does not count: a deployer may have replaced the granted one with it. */
+function wasCovered(change: ServiceChange): boolean {
+  const { before, grant } = change;
+  const workload = before?.run && requestedWorkload(before, change);
+  return workload !== undefined && workload.access.length > 0 && requestGap(grant, before as Service, workload) === undefined;
+}
+
+function placementOf({ placement: { constraints = [], roles = [] } = {}, run }: Service): Pick<Grant, 'placement'> {
+  if (!run || roles.length + constraints.length === 0) return {};
+  return { placement: { ...(roles.length > 0 && { roles }), ...(constraints.length > 0 && { constraints }) } };
+}
+
+/** What an operator confirms. */
+export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'later_revisions' | 'placement'>;
+
+/** The terms of the next grant. More access holds for later revisions only if the operator says so again. */
+export function termsAfter(change: ServiceChange): GrantTerms {
+  const { after, grant, laterRevisions } = change;
+  const { access, spec } = requestedWorkload(after, change);
+  const terms = { service: after.name, access };
+  if (spec === undefined) return terms;
+  const staysLater = grant?.later_revisions === true && accessBeyond(grant.access, access).length === 0;
+  return { ...terms, ...(laterRevisions || staysLater ? { later_revisions: true } : { spec_sha256: spec }), ...placementOf(after) };
+}
+
+/** The records of one service that show what runs, or may still be started. */
+export interface InUse {
+  assignments: readonly Assignment[];
+  /** `from_revision` of its rollout. */
+  fromRevision: string | undefined;
+  /** Runs that have not ended. */
+  runs: readonly Pick<JobRun, 'revision'>[];
+  /** One of its records is invalid, so more may run. */
+  isIncomplete: boolean;
+}
+
+/** The grant after an operator's change whose verdict is not `keep`, without its author; undefined if the service needs none any more. */
+export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefined {
+  const terms = termsAfter(change);
+  const image = terms.spec_sha256 === undefined ? undefined : keptImage(change);
+  const next: Grant = { ...terms, ...(image !== undefined && { image }) };
+  // Without an image, the terms cover every image only until the controller adds one.
+  const staysCovered = (one: Workload): boolean =>
+    runGap(next, one) === undefined && (one.image === undefined || next.later_revisions === true || image !== undefined);
+  const entries = coveredWorkloads(change, inUse)
+    .filter((one) => !staysCovered(one))
+    // Registered instances have no spec, so any digest covers them.
+    .map(({ spec = sha256Hex(''), ...one }) => ({ ...one, spec_sha256: spec }));
+  const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
+  const previous = [...new Map(all.map((one) => [canonicalJson(one), one])).values()];
+  if (previous.length > 0) return { ...next, previous };
+  return next.access.length > 0 ? next : undefined;
+}
+
+/** Without it, the controller pins the registry's answer again. */
+function keptImage(change: ServiceChange): string | undefined {
+  const { after, before, grant } = change;
+  const isSame = before?.run?.image === after.run?.image && before?.restart === after.restart;
+  const { image: recorded = grant?.image } = requestedWorkload(after, change);
+  return isSame && recorded === grant?.image && wasCovered(change) ? grant?.image : undefined;
+}
+
+function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
+  const { access = [], image, previous = [], spec_sha256: spec } = grant ?? {};
+  return spec === undefined ? previous : [{ access, spec_sha256: spec, ...(image !== undefined && { image }) }, ...previous];
+}
+
+/** What the present grant covers of everything in use, and the same with the hooks and probes of the changed record. */
+function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
+  const { after, before, grant, revisions } = change;
+  const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;
+  const isConfirmed = grantVerdict(change) === 'ask';
+  const running = assignments.flatMap((assignment) => {
+    const workload = workloadOfAssignment(assignment);
+    if (!isCovered(workload)) return [];
+    // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
+    const follows = isConfirmed || (before !== undefined && isCovered(inPlace(before, assignment)));
+    return follows ? [workload, inPlace(after, assignment)] : [workload];
+  });
+  if (!before) return running;
+  const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [revisionOf(before), fromRevision];
+  const startable = revisions
+    .filter(({ revision }) => ids.includes(revision))
+    .flatMap((revision) => {
+      const withRecord = (service: Service): Workload => withImage(workloadOfService(service, revision.spec), imageOf(revision));
+      return isCovered(withRecord(before)) ? [withRecord(before), withRecord(after)] : [];
+    });
+  return [...running, ...startable];
+}
+
+/** What an instance runs when the controller has updated its assignment from the service. */
+function inPlace(service: Service, assignment: Assignment): Workload {
+  if (!assignment.managed || service.kind === 'job') return workloadOfAssignment(assignment);
+  const { pre_stop: _hook, ...rest } = assignment;
+  return workloadOfAssignment({ ...rest, ...endingOf(service), health: healthNow(service, assignment) });
+}

@@ -5,7 +5,7 @@ import type { ConditionView } from '#plan/shared/conditions.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
 import { appAddrOf, timingsOf } from '#model/defaults.ts';
-import type { Assignment, ClusterMeta, DriverName, IngressTable, Node } from '#model/generated.ts';
+import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
@@ -225,7 +225,20 @@ export class DesiredStateReader {
       }
     }
     for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !keys.has(key)) this.#parsed.delete(key);
-    return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, table: this.#table(mirror, conditions) };
+    const grants = this.#grants(mirror, new Set([...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '')));
+    return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table: this.#table(mirror, conditions) };
+  }
+
+  #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {
+    const { clusterId } = this.#options;
+    const prefix = prefixOf(clusterId, 'grant');
+    for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !services.has(key.slice(prefix.length))) this.#parsed.delete(key);
+    const grants = new Map<string, Grant | 'broken'>();
+    for (const service of services) {
+      const parsed = this.#record(mirror, keyOf(clusterId, 'grant', service))?.parsed;
+      if (parsed) grants.set(service, parsed.ok && parsed.kind === 'grant' ? parsed.entry.record : 'broken');
+    }
+    return grants;
   }
 
   #table(mirror: Mirror, conditions: ConditionView[]): IngressTable | undefined | 'broken' {

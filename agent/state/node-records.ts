@@ -41,6 +41,7 @@ export class NodeRecords implements Part {
     const history = keyOf(clusterId, 'history');
     const prefixes = [
       prefixOf(clusterId, 'assignment', nodeId),
+      prefixOf(clusterId, 'grant'),
       keyOf(clusterId, 'ingress', nodeId),
       keyOf(clusterId, 'node', nodeId),
       keyOf(clusterId, 'cluster'),

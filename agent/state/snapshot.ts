@@ -96,6 +96,7 @@ export class SnapshotMaker {
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
+      grants: reading.desired.grants ?? [],
       untouched: new Set(reading.desired.untouched),
       engines: machine.engines,
       networks: machine.networks,

@@ -6,6 +6,12 @@ function tieText(volume: string | undefined): string {
   return volume === undefined ? 'it was placed by hand' : `the data of ${volume} is there`;
 }
 
+const grantedInstead: Readonly<Record<string, string>> = {
+  spec: 'another image, command or setting',
+  image: 'another digest of its image',
+  placement: 'a narrower placement',
+};
+
 export const serviceReasons = {
   // Its place.
   /** `problem`: why it should leave; `volume`: that of its data, absent if it was placed by hand. */
@@ -52,6 +58,11 @@ export const serviceReasons = {
   /** `images`: each digest with its nodes. */
   image_differs: row({ images: 'texts' }, ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`),
   image_pending: row({ image: 'text' }, ({ image }) => `the controller asks the registry for the digest of ${image}`),
+  /** `lacks`: one of `GrantGap`; `access`: what is not granted; `spec_sha256`: the digest that a grant needs. */
+  grant_missing: row({ service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' }, ({ access, lacks }) => {
+    const other = grantedInstead[lacks];
+    return `needs access to the machine (${access.join(', ')}), which ${other === undefined ? 'no operator has granted' : `is granted only for ${other}`}`;
+  }),
   // Its dependencies and its rollout.
   waiting_for_dependency: row({ services: 'texts', problems: 'texts' }, ({ problems }) => `waits for ${problems.join('; ')}`),
   /** `services`: the way from one round to itself. */

@@ -6,6 +6,7 @@ import { calledProtocolOf, extraPortsOf, healthOf, healthOfRevision, meshModeOf 
 import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Run, Service, ServiceRevision } from '#model/generated.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
 
 /** What a grant must cover. */
@@ -94,6 +95,12 @@ export function runGap(grant: Grant | undefined, workload: Workload): GrantGap |
   if (!grant) return { lacks: 'grant', access: workload.access };
   const gap = gapIn(grant, workload);
   return gap && grant.previous?.some((terms) => !gapIn(terms, workload)) ? undefined : gap;
+}
+
+/** The reason with which a workload waits for its grant. */
+export function grantMissing(service: string, { spec }: Workload, { access, lacks }: GrantGap): Reason<'grant_missing'> {
+  // As much as the details of a reason may have.
+  return reasonOf('grant_missing', { service, lacks, access: access.slice(0, 64).map((one) => one.slice(0, 1024)), spec_sha256: spec });
 }
 
 /** Whether the service's placement allows no node that the grant's does not. */

@@ -11,6 +11,7 @@ import { type ClusterAction, clusterActionKinds } from './state/actions.ts';
 import { planAuthorities } from './certificates/ca-rotation.ts';
 import { createContext, planAction, type PlanContext, replace } from './context.ts';
 import { cycleConditions } from './services/dependencies.ts';
+import { admitRequest, endUngranted } from './services/grants.ts';
 import { type IngressPlan, planIngress } from './ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
 import { planManaged } from './services/managed/reconcile.ts';
@@ -19,7 +20,7 @@ import type { Plan } from '#plan/shared/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
-import { planBroken, planRemoved, planUnmanaged } from './services/unmanaged.ts';
+import { planBroken, planRemoved, planUngranted, planUnmanaged } from './services/unmanaged.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -86,6 +87,8 @@ function planService(context: PlanContext, ingress: IngressPlan, name: string): 
     return;
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
+  // The next plan does the rest, so that no two actions write the same instance.
+  if (endUngranted(context, name)) return;
   const report = planOne(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
   if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))
@@ -138,5 +141,7 @@ function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport 
   const { kind, name, run } = entry.record;
   if (kind === 'job') return planJob(context, entry);
   if (hasRuns(context, name)) return planPreviousJob(context, entry);
-  return run ? planManaged(context, entry) : planUnmanaged(context, entry);
+  if (!run) return planUnmanaged(context, entry);
+  const wait = admitRequest(context, entry);
+  return wait ? planUngranted(context, entry, wait) : planManaged(context, entry);
 }

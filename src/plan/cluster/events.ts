@@ -30,6 +30,8 @@ const rows: Record<ClusterActionKind, Row> = {
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
+  grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
+  instance_grant: { none: 'the status of its service has the event' },
   revision_record: withoutDigest,
   instance_create: (done) => [
     ...instanceNotes(done, ({ node_id: node, slot, revision }) => explain('placed', { node, slot, revision })),

@@ -3,9 +3,10 @@
 // disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
 import { containerAddresses } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
-import type { Assignment, DriverName, IngressTable } from '#model/generated.ts';
+import type { Assignment, DriverName, Grant, IngressTable } from '#model/generated.ts';
 import { driverOf } from '#model/drivers.ts';
 import { sameJson } from '#model/json.ts';
+import { runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';
@@ -26,6 +27,8 @@ export interface DesiredState {
   untouched?: string[];
   /** `service/instance` of tasks whose unit was seen: no other unit is created for them. */
   begun?: string[];
+  /** Of the services with assignments. */
+  grants?: Grant[];
   table?: IngressTable;
   /** The ingress record exists, but was never readable: Caddy keeps its routes. */
   tableUnknown?: boolean;
@@ -37,12 +40,26 @@ export interface DesiredRecords {
   appAddr: string;
   assignments: Assignment[];
   broken: string[];
+  /** Of the services with assignments, by service. */
+  grants: ReadonlyMap<string, Grant | 'broken'>;
   /** `broken`: the record exists, but is unreadable. */
   table: IngressTable | undefined | 'broken';
 }
 
 /** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
-export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<DriverName>): DesiredState {
+export function desiredStateAfter(
+  before: DesiredState | undefined,
+  records: DesiredRecords,
+  drivers: ReadonlySet<DriverName>,
+): DesiredState {
+  const grantOf = (service: string): Grant | undefined => {
+    const grant = records.grants.get(service);
+    return grant === 'broken' ? before?.grants?.find((one) => one.service === service) : grant;
+  };
+  const grants = [...records.grants.keys()].sort().flatMap((service) => grantOf(service) ?? []);
+  // A registered instance has no start to refuse: without its grant, it gets no sidecar and no probe.
+  const assignments = records.assignments.filter((one) => one.managed || !runGap(grantOf(one.service), workloadOfAssignment(one)));
+  const seen = { ...records, assignments };
   const now = new Set(seen.assignments.map(instanceName));
   const leaving = new Map<string, Assignment>();
   for (const assignment of [...(before?.leaving ?? []), ...(before?.assignments ?? [])]) {
@@ -64,6 +81,7 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     leaving: [...leaving.values()].sort((a, b) => (instanceName(a) < instanceName(b) ? -1 : 1)),
     ...(untouched.length > 0 && { untouched: untouched.sort() }),
     ...(before?.begun && { begun: before.begun }),
+    ...(grants.length > 0 && { grants }),
     ...(table && { table }),
     ...(seen.table === 'broken' && !table && { tableUnknown: true }),
   };

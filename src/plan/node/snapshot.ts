@@ -1,7 +1,7 @@
 // The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
 // Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
 import type { ErrorFacts } from '#model/errors.ts';
-import type { Assignment, CertificateAuthorities, DriverName, IngressTable, NodePolicy } from '#model/generated.ts';
+import type { Assignment, CertificateAuthorities, DriverName, Grant, IngressTable, NodePolicy } from '#model/generated.ts';
 import type { Reason } from '#model/reasons.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
@@ -273,6 +273,8 @@ export interface NodeSnapshot {
   storeOutage: { forMs: number; triedForMs: number };
   /** What the agent's configuration allows. */
   policy: NodePolicy;
+  /** Of the services with assignments. */
+  grants: readonly Grant[];
   assignments: readonly Assignment[];
   /** Instances (`service/instance`) with an unreadable record: they stay as they are. */
   broken: ReadonlySet<string>;

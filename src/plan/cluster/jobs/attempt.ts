@@ -93,7 +93,16 @@ function runsNothing(node: NodeView): boolean {
 
 /** A start that fails for this long counts as a failed attempt; one without its command fails at once. */
 const startPatienceMs = 60_000;
-const startFailures = ['process_failed', 'engine_failed', 'port_taken', 'unit_broken', 'driver_off', 'policy_refused', 'invalid_record'];
+const startFailures = [
+  'process_failed',
+  'engine_failed',
+  'port_taken',
+  'unit_broken',
+  'driver_off',
+  'policy_refused',
+  'grant_missing',
+  'invalid_record',
+];
 /** These may end at any moment, or begin after a long image pull: the time counts from their report. */
 const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending'];
 

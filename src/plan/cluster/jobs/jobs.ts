@@ -8,6 +8,7 @@ import type { JobRun, Service } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { deleteEnded, endInstance } from '#plan/cluster/services/ending.ts';
+import { admitRequest } from '#plan/cluster/services/grants.ts';
 import { type InstanceView, partsOf } from '#plan/cluster/services/instances.ts';
 import { endOrphan } from '#plan/cluster/services/orphans.ts';
 import { deleteOldRevisions } from '#plan/cluster/services/revisions.ts';
@@ -31,8 +32,10 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
     report,
     active,
     owned: new Set(),
+    ungranted: admitRequest(context, entry),
     placers: new Map(),
   };
+  if (pass.ungranted) report.blocked.push(pass.ungranted);
   planSchedule(context, entry, active, report);
   for (const run of active) advanceRun(pass, run);
   endOthers(pass);

@@ -54,7 +54,7 @@ function deadlineOf({ pass, run }: Step): string | undefined {
 function begin(step: Step): void {
   const { pass, run } = step;
   const { context, service } = pass;
-  const wait = waitsForRun(step) ?? dependencyWait(context, service);
+  const wait = pass.ungranted ?? waitsForRun(step) ?? dependencyWait(context, service);
   if (wait) step.waits.push(wait);
   const revision = revisionOf(service);
   const spec = specOf(service);

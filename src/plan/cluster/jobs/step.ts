@@ -19,6 +19,8 @@ export interface JobPass {
   active: readonly Entry<JobRun>[];
   /** Instances that belong to a task of a run. */
   owned: Set<string>;
+  /** Why no run may begin: the job requests more than its grant covers. */
+  ungranted: Explained | undefined;
   /** By revision. */
   placers: Map<string, Placer>;
 }

@@ -20,6 +20,7 @@ import {
   withLocalPorts,
 } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
+import { startWait } from '#plan/cluster/services/grants.ts';
 import { type InstanceView, newInstanceId } from '#plan/cluster/services/instances.ts';
 import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
 import { sameJson } from '#model/json.ts';
@@ -34,9 +35,10 @@ export function startTasks(step: Step): void {
   const due = pending.filter(({ retry_at: at }) => (parseTimestamp(at ?? '') ?? 0) <= context.snapshot.nowMs);
   for (const task of pending) if (!due.includes(task)) waitToRetry(step, task);
   if (due.length === 0) return;
-  const dependency = dependencyWait(context, service);
   const from = specOfRun(step);
-  if (dependency) step.waits.push(dependency);
+  // A deployer can write the revision of a run too.
+  const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service);
+  if (wait) step.waits.push(wait);
   else if (from) due.every((task) => startTask(step, task, from));
   else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
     step.waits.push(

@@ -1,7 +1,8 @@
 // Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
-// If the registry does not answer, the revision runs the tag, and its record says why.
+// If the registry does not answer, the revision runs the tag, and its record says why. A grant's image wins over the registry.
 import type { Service, ServiceRevision } from '#model/generated.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { isTagged } from '#plan/shared/image.ts';
 import type { InstanceView } from './instances.ts';
@@ -12,10 +13,11 @@ export type RevisionImage = Pick<ServiceRevision, 'image_digest' | 'image_proble
 /** Undefined until the registry has answered: no instance may start. `instances`: those of the service. */
 export function imageOfRevision(
   context: PlanContext,
-  { name, run }: Service,
+  service: Service,
   revision: string,
   instances: readonly InstanceView[] = [],
 ): RevisionImage | undefined {
+  const { name, run } = service;
   const { memory, tables } = context.snapshot;
   const recorded = tables.revisions.get(name)?.get(revision)?.record;
   if (recorded) return recorded;
@@ -24,6 +26,10 @@ export function imageOfRevision(
   if (running) return running.image_digest === undefined ? {} : { image_digest: running.image_digest };
   const key = context.key('revision', name, revision);
   if (run?.image === undefined || !isTagged(run.image) || !memory.images || tables.invalid.has(key)) return {};
+  const grant = tables.grants.get(name)?.record;
+  // Otherwise a deployer could move the tag, and restart the service.
+  if (grant?.image !== undefined && grant.spec_sha256 !== undefined && grant.spec_sha256 === workloadOfService(service).spec)
+    return isTagged(grant.image) ? { image_problem: 'its grant names the image by its tag' } : { image_digest: grant.image };
   context.images.set(key, run.image);
   const answer = memory.images.get(key);
   if (!answer) return undefined;

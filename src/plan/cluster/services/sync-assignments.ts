@@ -8,6 +8,8 @@ import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { sameJson } from '#model/json.ts';
+import { workloadOfAssignment } from '#plan/access/grants.ts';
+import { grantWait } from './grants.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
 import type { RolloutDecision } from './rollout.ts';
 
@@ -52,14 +54,23 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
     notePorts(context, view, record);
     return;
   }
-  const next = desiredAssignment(context, entry, view, assignment, digest);
+  const desired = desiredAssignment(context, entry, view, assignment, digest);
+  const next = desired && withinGrant(context, desired, record);
   if (!next || sameJson(next, record)) {
-    current.set(assignment, { service: entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
+    // What the grant holds back is due when the grant changes.
+    if (next === desired) current.set(assignment, { service: entry, ip: node.ip, appAddr: node.app_addr, digest, avoided });
     notePorts(context, view, record);
     return;
   }
   const reason = `its service or its node changed: ${changed(record, next)}`;
   planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
+}
+
+/** An instance with host access keeps its probe and its hook, unless its grant covers the new ones. */
+function withinGrant(context: PlanContext, desired: Assignment, { health, pre_stop }: Assignment): Assignment {
+  if (!grantWait(context, desired.service, workloadOfAssignment(desired))) return desired;
+  const { pre_stop: _hook, ...rest } = desired;
+  return { ...rest, health, ...(pre_stop && { pre_stop }) };
 }
 
 /** The write of the instance record, if its local ports change with its assignment. */

@@ -1,15 +1,19 @@
-// Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken ones, whose instances stay as they are;
-// deleted ones, whose instances end.
+// Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
+// stay as they are; deleted ones, whose instances end.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
-import { drainOf, extraPortsOf, meshModeOf } from '#model/defaults.ts';
+import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/defaults.ts';
 import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
-import { explain, explainReason } from '#model/reasons.ts';
+import { type Explained, explain, explainedFields, explainReason } from '#model/reasons.ts';
+import type { Workload } from '#plan/access/grants.ts';
+import { loopbackAccessOf } from '#plan/access/host-access.ts';
+import { neverHadAgent } from '#plan/cluster/nodes/node-health.ts';
+import { grantWait, isUngranted } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { sameJson } from '#model/json.ts';
 import { deleteEnded, endInstance } from './ending.ts';
-import { type InstanceView, partsOf, type ServiceParts } from './instances.ts';
+import { hasReason, type InstanceView, partsOf, type ServiceParts } from './instances.ts';
 import { endOrphan, fateOf, restoreOrphan } from './orphans.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/cluster/jobs/jobs.ts';
 import { keepUpToDate } from './sync-assignments.ts';
@@ -19,21 +23,61 @@ import { invalidCondition, invalidReason, type ServiceReport } from '#plan/clust
 export function planUnmanaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
   const parts = partsOf(context, service.name, 0);
+  const waits = new Map<InstanceView, Explained>();
   for (const view of parts.instances) {
     if (view.isEnding || view.gone || view.staysAsIs) continue;
     const ours = view.assignment?.record.managed === true;
     if (ours && !view.record.pinned) endInstance(context, view, 'run was removed from its service', drainOf(service));
-    else if (view.node.health === 'alive') register(context, service, view);
+    else {
+      const wait = grantWait(context, service.name, registeredWorkload(service, view));
+      if (wait) waits.set(view, wait);
+      else if (view.node.health === 'alive') register(context, service, view);
+      else resume(context, view);
+    }
+  }
+  for (const [view, wait] of waits) {
+    context.blocked.push({ key: entry.key, ...wait });
+    if (wait.reason === 'grant_missing') withdraw(context, view, wait);
   }
   for (const orphan of parts.orphans) endOrphan(context, orphan, drainOf(service));
   deleteEnded(context, parts, (view) => !view.assignment);
   keepUpToDate(
     context,
     entry,
-    { ...parts, instances: parts.instances.filter((view) => view.assignment?.record.managed === false) },
+    { ...parts, instances: parts.instances.filter((view) => view.assignment?.record.managed === false && !waits.has(view)) },
     undefined,
   );
-  return { ...countReady(parts), revision: undefined, rollout: undefined, imageDigest: undefined, blocked: [], conditions: [] };
+  return {
+    ...countReady(parts),
+    revision: undefined,
+    rollout: undefined,
+    imageDigest: undefined,
+    blocked: [...waits.values()],
+    conditions: [],
+  };
+}
+
+/** Its sidecar connects to the node's `app_addr`; without one, callers connect to its `ip` from their own machines. */
+function registeredWorkload(service: Service, { node, record }: InstanceView): Workload {
+  const ports = [record.port, ...registeredPorts(service, record).map(({ app_port: port }) => port)];
+  const addresses = [record.ip, ...(node.entry ? [appAddressOf({ node: node.entry.record }, meshModeOf(service))] : [])];
+  return { access: [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, ports)))] };
+}
+
+/** Ends calls to a registered instance without a grant. If only new ports of its service lack one, it keeps those that it has. */
+function withdraw(context: PlanContext, { assignment, entry, record }: InstanceView, wait: Explained): void {
+  if (assignment ? !isUngranted(context, assignment.record) : record.state !== 'ready') return;
+  const writes = [replace(entry, { ...record, state: 'unhealthy', ...explainedFields(wait) }), ...(assignment ? [remove(assignment)] : [])];
+  planAction(context, 'instance_grant', entry.key, 'no grant covers its loopback ports', writes);
+}
+
+/** Undoes `withdraw` for an instance whose state no agent reports. */
+function resume(context: PlanContext, view: InstanceView): void {
+  if (!hasReason(view.record, 'grant_missing') || (view.node.entry && !neverHadAgent(view.node))) return;
+  const { reason: _text, reason_code: _code, reason_details: _details, ...rest } = view.record;
+  planAction(context, 'instance_grant', view.entry.key, 'its loopback ports are granted', [
+    replace(view.entry, { ...rest, state: 'ready' }),
+  ]);
 }
 
 function countReady(parts: ServiceParts): Pick<ServiceReport, 'desired' | 'ready' | 'updated'> {
@@ -88,13 +132,25 @@ function register(context: PlanContext, service: Service, view: InstanceView): v
 
 /** A service with a broken record: its instances stay as they are, and its status reports the problem. */
 export function planBroken(context: PlanContext, name: string, broken: InvalidRecord): ServiceReport {
+  context.blocked.push({ key: broken.key, ...explainReason(invalidReason(broken)) });
+  // The run of a task records its end, but not before the service is fixed.
+  const report = planFrozen(context, name, (view) => !view.gone || view.record.job !== undefined);
+  return { ...report, conditions: [invalidCondition(broken)] };
+}
+
+/** A service that requests more than its grant covers: nothing of the request is applied, and its status reports why. */
+export function planUngranted(context: PlanContext, { key, record }: Entry<Service>, wait: Explained): ServiceReport {
+  context.blocked.push({ key, ...wait });
+  return { ...planFrozen(context, record.name, () => false), desired: replicasOf(record), updated: 0, blocked: [wait] };
+}
+
+/** `isKept`: ending instances whose records stay as they are too. */
+function planFrozen(context: PlanContext, name: string, isKept: (view: InstanceView) => boolean): ServiceReport {
   const parts = partsOf(context, name, 0);
   for (const orphan of parts.orphans) if (fateOf(context, orphan) === 'restore') restoreOrphan(context, orphan);
-  // The run of a task records its end, but not before the service is fixed.
-  deleteEnded(context, parts, (view) => !view.gone || view.record.job !== undefined);
+  deleteEnded(context, parts, isKept);
   const before = context.snapshot.tables.statuses.get(name)?.record;
   const counts = countReady(parts);
-  context.blocked.push({ key: broken.key, ...explainReason(invalidReason(broken)) });
   return {
     ...counts,
     desired: before?.desired ?? counts.desired,
@@ -103,7 +159,7 @@ export function planBroken(context: PlanContext, name: string, broken: InvalidRe
     imageDigest: before?.image_digest,
     blocked: [],
     ...(before?.next_run_at !== undefined && { nextRunAt: before.next_run_at }),
-    conditions: [invalidCondition(broken)],
+    conditions: [],
   };
 }
 

@@ -15,6 +15,7 @@ export interface ClusterTables {
   readonly nodes: Map<string, Entry<t.Node>>;
   readonly liveness: Map<string, Entry<t.Liveness>>;
   readonly services: Map<string, Entry<t.Service>>;
+  readonly grants: Map<string, Entry<t.Grant>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
   /** service → instance id. */
   readonly instances: Map<string, Map<string, Entry<t.ServiceInstance>>>;
@@ -149,6 +150,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     nodes: new Map(),
     liveness: new Map(),
     services: new Map(),
+    grants: new Map(),
     statuses: new Map(),
     instances: new Map(),
     assignments: new Map(),
@@ -212,6 +214,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       return;
     case 'service':
       tables.services.set(parsed.entry.record.name, parsed.entry);
+      return;
+    case 'grant':
+      tables.grants.set(parsed.entry.record.service, parsed.entry);
       return;
     case 'service-status':
       tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
@@ -305,6 +310,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'node') tables.nodes.delete(node);
   else if (kind === 'liveness') tables.liveness.delete(node);
   else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
+  else if (kind === 'grant') tables.grants.delete(service);
   else if (kind === 'service-status') tables.statuses.delete(service);
   else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
   else if (kind === 'assignment') unnest(tables.assignments, service, key);

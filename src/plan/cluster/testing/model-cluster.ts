@@ -80,6 +80,7 @@ export class ModelCluster {
       cluster: [],
       node: ['node_id'],
       service: ['name'],
+      grant: ['service'],
       instance: ['service', 'instance_id'],
       assignment: ['node_id', 'service', 'instance_id'],
     };

@@ -72,6 +72,7 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
     assignments: [],
     broken: new Set(),
     leaving: [],
+    grants: [],
     untouched: new Set(),
     engines: { docker: { known: true, value: [] }, process: { known: true, value: [] } },
     networks: { known: true, value: [] },

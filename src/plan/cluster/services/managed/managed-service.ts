@@ -12,6 +12,7 @@ import { Placer } from '#plan/cluster/placement/placer.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
+import { startWait } from '#plan/cluster/services/grants.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/cluster/services/instances.ts';
 import { imageOfRevision, type RevisionImage } from '#plan/cluster/services/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/cluster/services/rollout.ts';
@@ -35,8 +36,8 @@ export interface ManagedService {
   room: number;
   /** Created when the first instance is placed. */
   placer(): Placer;
-  /** The dependencies that the service waits for; evaluated at most once. */
-  dependency(): Explained<'waiting_for_dependency'> | undefined;
+  /** The grant or the dependencies that new instances wait for; evaluated at most once. */
+  dependency(): Explained | undefined;
 }
 
 /** Collects what the three steps of `planManaged` read. */
@@ -77,7 +78,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     update,
     room,
     placer: once(() => new Placer(context.fleet(), requestOf(service, decision.target.spec, { slot: 0 }), stayingNodes(parts))),
-    dependency: once(() => dependencyWait(context, service)),
+    dependency: once(() => startWait(context, decision.target) ?? dependencyWait(context, service)),
   };
 }
 

@@ -71,7 +71,7 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
-/** Whether `after` blocks the start of a slot; if so, records the reason. */
+/** Whether `after` or a missing grant blocks the start of a slot; if so, records the reason. */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
   const dependency = managed.dependency();
   if (dependency) blocked.push({ slot, ...dependency });

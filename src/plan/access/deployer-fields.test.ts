@@ -1,0 +1,102 @@
+// Classes every field that a deployer can write, so that a new one cannot be forgotten. For a service, the class is also measured: the test
+// changes each field, and checks what the change needs of a grant.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Service } from '#model/generated.ts';
+import { idFields, keyOf } from '#model/keys.ts';
+import { type Kind, kinds } from '#model/kinds.ts';
+import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
+import { isAllowed, storeRoles } from './access-roles.ts';
+import { requestGap, workloadOfService } from './grants.ts';
+
+type Class = 'harmless' | 'executes' | 'access';
+
+/** `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access. */
+const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
+  service: {
+    access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
+      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid`,
+    executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
+      placement.roles placement.constraints health.type health.command health.path pre_stop.path
+      run.image run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
+      run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
+      run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.shm_bytes run.ulimits.name
+      run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target`,
+    // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
+    harmless: `name mtls_required metadata stack aliases replicas restart after drain_s resources.cpu_millicores resources.memory_bytes
+      placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
+      health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
+      update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port upstreams.service
+      upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
+      traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s job.parallelism job.retries job.deadline_s
+      job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s`,
+  },
+  'job-run': {
+    // The controller checks the grant before each task: `src/plan/cluster/services/grants.test.ts`.
+    executes: 'service revision',
+    harmless: `run_id trigger scheduled_at created_at desired state ending started_at deadline ended_at exit_code message tasks.index
+      tasks.state tasks.attempts tasks.instance_id tasks.node_id tasks.exit_code tasks.reason tasks.reason_code tasks.reason_details
+      tasks.retry_at`,
+  },
+  policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
+  'audit-record': {
+    harmless:
+      'writer seq at actor action subject result reason count changes.path changes.before changes.after more_changes previous_sha256',
+  },
+  'audit-head': { harmless: 'writer name seq first_seq sha256 public_key signature' },
+};
+
+function listed(kind: Kind): Record<string, string> {
+  const entries = Object.entries(classes[kind] ?? {});
+  return Object.fromEntries(entries.flatMap(([name, fields]) => fields.split(/\s+/).map((field) => [field, name])));
+}
+
+/** The fields of an object, or of the objects in a list; undefined for any other value. */
+function fieldsOf(given: Schema): [string, Schema][] | undefined {
+  const schema = resolveSchema(given);
+  return schema.items ? fieldsOf(schema.items) : schema.properties && Object.entries(schema.properties);
+}
+
+function pathsOf(schema: Schema, path = ''): string[] {
+  return fieldsOf(schema)?.flatMap(([name, part]) => pathsOf(part, path === '' ? name : `${path}.${name}`)) ?? [path];
+}
+
+/** A value with all fields. `variant` chooses among alternatives; the field at `changed` gets another value than without it. */
+function sampleOf(given: Schema, variant: number, changed: string | undefined, path = ''): unknown {
+  const schema = resolveSchema(given);
+  if (schema.items) return [sampleOf(schema.items, variant, changed, path)];
+  const fields = fieldsOf(schema);
+  if (fields) {
+    const values = fields.map(([name, part]) => [name, sampleOf(part, variant, changed, path === '' ? name : `${path}.${name}`)]);
+    return Object.fromEntries(values.filter(([, value]) => value !== undefined));
+  }
+  const step = path === changed ? 1 : 0;
+  if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
+  if (schema.type === 'boolean') return (variant + step) % 2 === 0;
+  if (schema.type === 'object') return { name: `value${step}` };
+  return schema.type === 'string' ? `${variant < 6 ? '/' : ''}${path}${step}` : 1 + step;
+}
+
+function measure(path: string): Class {
+  const lacks = Array.from({ length: 12 }, (_, variant) => {
+    const [before, after] = [undefined, path].map((changed) => sampleOf(schemaOf('service'), variant, changed)) as [Service, Service];
+    return [[before, after] as const, [after, before] as const].map(([granted, changed]) => {
+      const { access, spec = '' } = workloadOfService(granted);
+      return requestGap({ service: granted.name, access, spec_sha256: spec, placement: granted.placement ?? {} }, changed)?.lacks;
+    });
+  }).flat();
+  if (lacks.includes('access')) return 'access';
+  return lacks.some((one) => one !== undefined) ? 'executes' : 'harmless';
+}
+
+const deployer = storeRoles('c', { kind: 'operator', role: 'deployer' });
+const writable = (Object.keys(kinds) as Kind[]).filter((kind) => isAllowed(deployer, keyOf('c', kind, ...idFields(kind)), true));
+
+test('every field of every kind that a deployer can write has a class', () => {
+  assert.deepEqual(writable.toSorted(), Object.keys(classes).sort());
+  for (const kind of writable) assert.deepEqual(pathsOf(schemaOf(kind)).sort(), Object.keys(listed(kind)).sort(), kind);
+});
+
+test('a change of each field of a service needs what its class says: nothing, a renewed grant, or more access', () => {
+  assert.deepEqual(Object.fromEntries(pathsOf(schemaOf('service')).map((path) => [path, measure(path)])), listed('service'));
+});

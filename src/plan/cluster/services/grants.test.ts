@@ -1,0 +1,238 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { revisionOf } from '#model/digest.ts';
+import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/generated.ts';
+import { workloadOfAssignment, workloadOfService } from '#plan/access/grants.ts';
+import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+
+const socket = 'write:/var/run/docker.sock';
+const run: Run = { image: 'app:1', volumes: [{ source: '/var/run/docker.sock', target: '/docker.sock', local: false }] };
+const web = serviceOf('web', { run, placement: { constraints: ['zone==a'] } });
+const job: Service = { name: 'task', kind: 'job', ports: {}, protocol: 'tcp', run };
+const digest = (digit: string): string => `app@sha256:${digit.repeat(64)}`;
+
+function grantOf(service: Service, more: Partial<Grant> = {}): Grant {
+  const { access, spec = '' } = workloadOfService(service);
+  return { service: service.name, access, spec_sha256: spec, placement: { constraints: service.placement?.constraints ?? [] }, ...more };
+}
+
+function clusterWith(service: Service, grant?: Grant): ModelCluster {
+  const cluster = new ModelCluster();
+  cluster.registry = () => ({ digest: digest('1') });
+  cluster.addNode('a', { labels: { zone: 'a' } });
+  cluster.addNode('b', { labels: { zone: 'b' } });
+  if (grant) cluster.put('grant', grant);
+  return change(cluster, service);
+}
+
+function change(cluster: ModelCluster, service: Service): ModelCluster {
+  cluster.put('service', service);
+  cluster.settle();
+  return cluster;
+}
+
+function revoke(cluster: ModelCluster, service: string): void {
+  cluster.delete(cluster.key('grant', service));
+  cluster.settle();
+}
+
+const lacksOf = (cluster: ModelCluster, service = 'web'): unknown[] =>
+  (cluster.status(service)?.blocked ?? []).map(({ details, reason }) => details?.['lacks'] ?? reason);
+
+describe('a service with host access', () => {
+  it('is placed only once it has a grant, and stops when the grant is deleted', () => {
+    const cluster = clusterWith(web);
+    assert.deepEqual([cluster.instances('web'), lacksOf(cluster)], [[], ['grant']]);
+    assert.equal(cluster.status('web')?.blocked[0]?.details?.['spec_sha256'], workloadOfService(web).spec);
+    cluster.put('grant', grantOf(web));
+    cluster.settle();
+    assert.deepEqual([cluster.status('web')?.ready, lacksOf(cluster)], [1, []]);
+    revoke(cluster, 'web');
+    assert.deepEqual([cluster.instances('web'), cluster.assignments('web'), lacksOf(cluster)], [[], [], ['grant']]);
+  });
+
+  const changes: [what: string, change: Partial<Service>, lacks: string][] = [
+    ['image', { run: { ...run, image: 'evil:1' } }, 'spec'],
+    ['variable', { run: { ...run, env: { LD_PRELOAD: '/evil.so' } } }, 'spec'],
+    ['health command', { health: { command: ['evil'] } }, 'spec'],
+    ['probe', { health: { path: '/shutdown' } }, 'spec'],
+    ['hook', { pre_stop: { path: '/containers/create' } }, 'spec'],
+    ['port', { ports: { http: 5432 } }, 'spec'],
+    ['mesh mode', { mesh_mode: 'none' }, 'spec'],
+    ['placement', { placement: { constraints: ['zone==b'] } }, 'placement'],
+    ['device', { run: { ...run, devices: [{ source: '/dev/sda' }] } }, 'access'],
+  ];
+  for (const [what, more, lacks] of changes)
+    it(`keeps its instances unchanged if its record gets another ${what} without a grant`, () => {
+      const cluster = clusterWith(web, grantOf(web));
+      const before = cluster.assignments('web');
+      change(cluster, { ...web, ...more });
+      assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, [lacks]]);
+    });
+
+  it('scales and restarts under its grant, with the pinned image although the tag has moved', () => {
+    const cluster = clusterWith(web, grantOf(web));
+    assert.equal(cluster.tables.grants.get('web')?.record.image, digest('1'));
+    cluster.registry = () => ({ digest: digest('2') });
+    const restarted = { ...web, replicas: 2, restart: 1 };
+    const running = (): unknown[] => cluster.assignments('web').map((one) => [one.revision, one.image_digest]);
+    const expected = [0, 1].map(() => [revisionOf(restarted), digest('1')]);
+    change(cluster, restarted);
+    assert.deepEqual(running(), expected);
+    // Its revisions are deleted with it.
+    cluster.delete(cluster.key('service', 'web'));
+    cluster.settle();
+    change(cluster, restarted);
+    assert.deepEqual(running(), expected);
+  });
+
+  it('does not run a recorded revision whose image differs from that of the grant', () => {
+    const cluster = clusterWith(web, grantOf(web));
+    cluster.put('grant', grantOf(web, { image: digest('2') }));
+    cluster.settle();
+    assert.deepEqual([cluster.instances('web'), lacksOf(cluster)], [[], ['image']]);
+  });
+
+  it('runs any image under a grant for later revisions, but gets no further access', () => {
+    const cluster = clusterWith(web, { service: 'web', access: [socket], later_revisions: true });
+    change(cluster, { ...web, run: { ...run, image: 'app:2' } });
+    assert.deepEqual([cluster.assignments('web')[0]?.run?.image, lacksOf(cluster)], ['app:2', []]);
+    change(cluster, { ...web, run: { ...run, privileged: true } });
+    assert.deepEqual([cluster.assignments('web')[0]?.run?.image, lacksOf(cluster)], ['app:2', ['access']]);
+  });
+
+  it('rolls out under a renewed grant without a gap, and a deployer cannot request the previous revision again', () => {
+    const cluster = clusterWith(web, grantOf(web));
+    const next = { ...web, run: { ...run, image: 'app:2' } };
+    const { access, spec_sha256 = '' } = grantOf(web);
+    cluster.put('grant', grantOf(next, { previous: [{ access, spec_sha256, image: digest('1') }] }));
+    cluster.put('service', next);
+    cluster.settle(200, () => assert.ok(cluster.instances('web').some((one) => one.state === 'ready' && one.desired === 'running')));
+    change(cluster, web);
+    assert.deepEqual([cluster.assignments('web').map((one) => one.run?.image), lacksOf(cluster)], [['app:2'], ['spec']]);
+  });
+
+  it('gets neither the hook nor the placement of a confined revision whose rollout a deployer pauses', () => {
+    const cluster = clusterWith(web, grantOf(web));
+    const before = cluster.assignments('web');
+    const confined = serviceOf('web', { replicas: 2, update: { paused: true }, placement: { constraints: ['zone==a'] } });
+    change(cluster, { ...confined, pre_stop: { path: '/containers/create' } });
+    assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['rollout_paused', 'spec']]);
+    change(cluster, { ...confined, placement: { constraints: ['zone==b'] } });
+    assert.deepEqual(cluster.assignments('web'), before);
+    assert.ok(lacksOf(cluster).includes('placement'));
+  });
+
+  it('neither starts nor stops an instance while its grant is invalid', () => {
+    const cluster = clusterWith(web, grantOf(web));
+    const before = cluster.assignments('web');
+    cluster.putText(cluster.key('grant', 'web'), '{');
+    change(cluster, { ...web, replicas: 2 });
+    assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['invalid_record']]);
+  });
+
+  it('drains for at most 30 seconds without its grant, also if it was draining before', () => {
+    const cluster = clusterWith({ ...web, replicas: 2, drain_s: 86_400 }, grantOf(web));
+    cluster.asleep.add('a');
+    change(cluster, { ...web, drain_s: 86_400 });
+    revoke(cluster, 'web');
+    const drains = cluster.assignments('web').map(({ desired, drain_s }) => `${desired} ${drain_s}`);
+    assert.deepEqual(drains, ['draining 30', 'draining 30']);
+  });
+
+  const variants: Service[] = [
+    { ...web, health: { command: ['true'] }, pre_stop: { path: '/stop' }, extra_ports: [{ port: 9 }, { port: 8, host_port: 8 }] },
+    { ...web, mesh_mode: 'none', protocol: 'grpc', ports: { grpc: 50, http: 51 } },
+    { ...web, ports: {}, protocol: 'tcp' },
+    { ...web, run: { driver: 'process', command: ['app'], user: 'www-data' }, extra_ports: [{ port: 9 }] },
+  ];
+  it('has the same digest as each of its assignments', () => {
+    for (const service of variants) {
+      const specs = clusterWith(service, grantOf(service))
+        .assignments('web')
+        .map((one) => workloadOfAssignment(one).spec);
+      assert.deepEqual(specs, [workloadOfService(service).spec]);
+    }
+  });
+});
+
+describe('a job with host access', () => {
+  const start = (cluster: ModelCluster, more: Partial<JobRun> = {}): void => {
+    cluster.endsWith = () => undefined;
+    cluster.put('job-run', { service: 'task', run_id: 'r', trigger: 'operator', created_at: '2026-01-01T00:00:00Z', ...more }, 'task', 'r');
+    cluster.settle();
+  };
+
+  it('waits for its grant, and its task stops when the grant is deleted', () => {
+    const cluster = clusterWith(job);
+    start(cluster);
+    assert.deepEqual([cluster.instances('task'), lacksOf(cluster, 'task')], [[], ['grant']]);
+    cluster.put('grant', grantOf(job));
+    cluster.settle();
+    assert.equal(cluster.instances('task')[0]?.state, 'ready');
+    revoke(cluster, 'task');
+    assert.deepEqual([cluster.instances('task'), cluster.tables.jobRuns.get('task')?.get('r')?.record.state], [[], 'failed']);
+  });
+
+  it('runs the image that its tag had when it was granted', () => {
+    const cluster = clusterWith(job, grantOf(job));
+    cluster.registry = () => ({ digest: digest('2') });
+    start(cluster);
+    assert.equal(cluster.assignments('task')[0]?.image_digest, digest('1'));
+  });
+
+  it('starts no task of a run that names a revision without a grant', () => {
+    const cluster = clusterWith({ ...job, run: { image: 'app:1' } });
+    const revision = revisionOf(job) ?? '';
+    const spec = { run, ports: {}, protocol: 'tcp' } as const;
+    cluster.put('revision', { service: 'task', revision, created_at: '2026-01-01T00:00:00Z', spec }, 'task', revision);
+    start(cluster, { revision, tasks: [{ index: 0, state: 'pending', attempts: 0 }] });
+    assert.deepEqual(cluster.instances('task'), []);
+  });
+});
+
+describe('an instance that is registered at a loopback address', () => {
+  const db: Service = { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' };
+  const grant: Grant = { service: 'db', access: ['loopback:5432'] };
+  const register = (service: Service, more: Partial<ServiceInstance> = {}): ModelCluster => {
+    const cluster = clusterWith(service);
+    cluster.put('instance', { service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'ready', ...more });
+    cluster.settle();
+    return cluster;
+  };
+  const stateOf = (cluster: ModelCluster): unknown[] => [cluster.instances('db')[0]?.state, cluster.assignments('db').length];
+
+  it('gets a sidecar only while its port is granted', () => {
+    const cluster = register(db);
+    assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db')], [['unhealthy', 0], ['grant']]);
+    cluster.put('grant', grant);
+    cluster.settle();
+    assert.deepEqual(stateOf(cluster), ['ready', 1]);
+    revoke(cluster, 'db');
+    assert.deepEqual(stateOf(cluster), ['unhealthy', 0]);
+  });
+
+  it('does not get a port that a deployer adds to its service', () => {
+    const cluster = register(db);
+    cluster.put('grant', grant);
+    cluster.settle();
+    const before = cluster.assignments('db');
+    change(cluster, { ...db, extra_ports: [{ port: 2375 }] });
+    assert.deepEqual(
+      [cluster.assignments('db'), cluster.instances('db')[0]?.extra_ports, lacksOf(cluster, 'db')],
+      [before, undefined, ['access']],
+    );
+  });
+
+  it('is ready only with a grant if no agent reports it', () => {
+    const cluster = register({ ...db, mesh_mode: 'none' }, { node_id: 'elsewhere', ip: '127.0.0.1' });
+    assert.deepEqual(stateOf(cluster), ['unhealthy', 0]);
+    cluster.put('grant', grant);
+    cluster.settle();
+    assert.deepEqual(stateOf(cluster), ['ready', 0]);
+  });
+
+  it('needs no grant at another address', () => {
+    assert.deepEqual(stateOf(register({ ...db, mesh_mode: 'none' })), ['ready', 1]);
+  });
+});

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static busybox, openssl, tools for
 # network namespaces, an image registry, an ACME server, shells, Prometheus, nginx, and clients and databases for tests of the mesh, with
-# gRPC for Go and Python.
+# gRPC for Go and Python, and programs that need the capabilities of a container.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -14,6 +14,7 @@ declare -A package_of=(
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble
   [nginx]=nginx [zsh]=zsh [fish]=fish [promtool]=prometheus
+  [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client
 )
 # Modules and libraries have no command to look for.
 declare -A file_of=(

@@ -18,6 +18,8 @@ export const demoImages = ['localhost/demo-app:1', 'localhost/demo-app:2'] as co
 export const benchImage = 'localhost/bench-app:1';
 /** Has this machine's etcd and busybox. */
 export const etcdImage = 'localhost/etcd:1';
+/** Has the user `app`, busybox, Node.js, tini, OpenSSH, a setuid `id`, and Caddy with the file capability of its own image. */
+export const programsImage = 'localhost/programs:1';
 
 interface Image {
   name: string;
@@ -52,6 +54,34 @@ export async function ensureEtcdImage(engine: { socketPath: string }): Promise<v
     context: async (dir) => {
       await busyboxRoot(dir);
       await copyProgram((await run('/bin/sh', ['-c', 'command -v etcd'])).stdout.trim(), join(dir, 'root'), 'etcd');
+    },
+  };
+  if ((await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);
+}
+
+/** Builds `programsImage`. */
+export async function ensureProgramsImage(engine: { socketPath: string }): Promise<void> {
+  const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
+  const programs = ['/usr/bin/tini', '/usr/bin/caddy', '/usr/sbin/setcap', '/usr/sbin/sshd', '/usr/bin/ssh', '/usr/bin/ssh-keygen'];
+  const dockerfile = [
+    'FROM scratch',
+    'COPY root /',
+    'RUN ["/busybox", "sh", "-c", "/busybox mkdir -p /bin /etc /run/sshd && /busybox --install -s /bin"]',
+    'RUN setcap cap_net_bind_service=+ep /usr/bin/caddy && chmod 4755 /usr/bin/setuid-id && chmod 1777 /tmp',
+    'RUN printf "root:x:0:0::/:/bin/sh\\nsshd:x:60:60::/:/bin/false\\napp:x:70:70::/tmp:/bin/sh\\n" >/etc/passwd && echo app:x:70: >/etc/group',
+    '',
+  ].join('\n');
+  const image: Image = {
+    name: programsImage,
+    digest: createHash('sha256').update(dockerfile).digest('hex'),
+    dockerfile,
+    context: async (dir) => {
+      const root = join(dir, 'root');
+      await busyboxRoot(dir);
+      for (const directory of ['usr/bin', 'usr/sbin']) mkdirSync(join(root, directory), { recursive: true });
+      for (const path of programs) await copyProgram(path, root, path);
+      await copyProgram('/usr/bin/id', root, 'usr/bin/setuid-id');
+      await copyProgram(process.execPath, root, 'usr/bin/node');
     },
   };
   if ((await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);

@@ -4,8 +4,6 @@ import { type Fields, fieldsOf, itemsOf, type Part, plainOf, textOf } from './fi
 import { normalizeService } from './file/normalize.ts';
 import { bytesOf, joinPieces, numberOf, type Piece, type Rule, type Scope } from './scope.ts';
 
-const unlimitedPids = 4_194_304;
-
 export const replicas: Rule = (part, scope) => ({ replicas: numberOf(part, 'replicas', scope) });
 
 export const cpus: Rule = (part, scope) => {
@@ -20,7 +18,7 @@ export const memory: Rule = (part, scope) => {
 
 export const pids: Rule = (part, scope) => {
   const limit = numberOf(part, 'pids_limit', scope);
-  return { run: { sandbox: { pids_limit: limit > 0 ? limit : unlimitedPids } } };
+  return limit > 0 ? { run: { sandbox: { pids_limit: limit } } } : {};
 };
 
 /** The devices of a reservation, and of `gpus`. */

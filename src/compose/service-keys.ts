@@ -1,5 +1,4 @@
 // The rules for the keys of a service.
-import { standardCapabilities } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
 import { checkFields } from './check.ts';
 import { command, entrypoint } from './command-line.ts';
@@ -80,15 +79,6 @@ const ulimits: Rule = (part, scope) => ({
 });
 
 const plainCapability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '');
-
-const capDrop: Rule = (part, { report }) => {
-  const names = texts(part).map(plainCapability);
-  if (names.includes('ALL')) return { run: { sandbox: { strict: true } } };
-  // Containers have no others.
-  for (const name of names.filter((one) => standardCapabilities.includes(one)))
-    report('ignored', part, `cap_drop: ${name}`, 'it can only be dropped with ALL');
-  return {};
-};
 
 const securityOpt: Rule = (part, { report }) => {
   const pieces = itemsOf(part).map((item): Piece => {
@@ -219,7 +209,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     label_file: labelFile,
     labels: (part) => ({ run: { labels: textsOf(fieldsOf(part)) } }),
     cap_add: (part) => ({ run: { sandbox: { cap_add: texts(part).map(plainCapability) } } }),
-    cap_drop: capDrop,
+    cap_drop: (part) => ({ run: { sandbox: { cap_drop: texts(part).map(plainCapability) } } }),
     security_opt: securityOpt,
     devices,
     gpus,

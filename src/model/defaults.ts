@@ -121,11 +121,17 @@ export function updateOf(service: Pick<t.Service, 'extra_ports' | 'update' | 'ru
 export const dockerCapabilities: readonly string[] =
   'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ');
 
-/** What a container may do in addition if it starts as root: entrypoints prepare their directories and change their user. */
-export const standardCapabilities: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID'];
+/** All capabilities of a container, sorted. If it does not run as root, only setuid programs and file capabilities give it these. */
+export function capabilitiesOf({ sandbox = {} }: Pick<t.Run, 'sandbox'>): string[] {
+  const { cap_add: added = [], cap_drop: dropped = [], strict } = sandbox;
+  const kept = strict || dropped.includes('ALL') ? [] : dockerCapabilities.filter((name) => !dropped.includes(name));
+  return [...new Set([...kept, ...added])].sort();
+}
+
+const strictPidsLimit = 512;
 
 type GivenSandbox = NonNullable<t.Run['sandbox']>;
-type Sandbox = Required<Omit<GivenSandbox, 'strict'>> & Pick<GivenSandbox, 'strict'>;
+type Sandbox = GivenSandbox & Required<Pick<GivenSandbox, 'cap_add' | 'no_new_privileges' | 'read_only_root'>>;
 type GivenVolume = NonNullable<t.Run['volumes']>[number];
 type Volume = Required<Omit<GivenVolume, 'external' | 'local'>> & Pick<GivenVolume, 'external' | 'local'>;
 
@@ -198,6 +204,7 @@ export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined 
 /** Fills in the defaults of a run spec. Fields that this version does not know are dropped. */
 export function resolveRun(run: t.Run): ResolvedRun {
   const sandbox = run.sandbox ?? {};
+  const pidsLimit = sandbox.pids_limit ?? (sandbox.strict ? strictPidsLimit : undefined);
   return {
     driver: driverOfRun(run),
     ...(run.image !== undefined && { image: run.image }),
@@ -219,8 +226,10 @@ export function resolveRun(run: t.Run): ResolvedRun {
     stop_timeout_s: run.stop_timeout_s ?? 10,
     sandbox: {
       cap_add: sandbox.cap_add ?? [],
-      no_new_privileges: sandbox.no_new_privileges ?? true,
-      pids_limit: sandbox.pids_limit ?? 512,
+      ...(sandbox.cap_drop?.length && { cap_drop: [...new Set(sandbox.cap_drop)].sort() }),
+      // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's capabilities.
+      no_new_privileges: sandbox.strict === true || (sandbox.no_new_privileges ?? false),
+      ...(pidsLimit !== undefined && { pids_limit: pidsLimit }),
       read_only_root: sandbox.read_only_root ?? false,
       ...(sandbox.strict && { strict: true }),
     },

@@ -350,7 +350,7 @@ export interface Run {
    */
   sandbox?: {
     /**
-     * Capabilities to add to the standard ones: see `strict`. A container that does not start as root has only those that are added.
+     * Capabilities to add. Those that Docker does not give by default need a grant.
      *
      * @maxItems 41
      *
@@ -358,11 +358,19 @@ export interface Run {
      */
     cap_add?: string[];
     /**
-     * Forbid gaining privileges.
+     * Capabilities to remove from Docker's default ones, or `ALL`. `cap_add` overrides it.
+     *
+     * @maxItems 41
+     *
+     * Items: Capability without the CAP_ prefix.
+     */
+    cap_drop?: string[];
+    /**
+     * Programs gain nothing from setuid bits and file capabilities, so `sudo` fails. Always on with `strict`.
      */
     no_new_privileges?: boolean;
     /**
-     * Maximum number of processes and threads.
+     * Maximum number of processes and threads. Default: no limit; 512 with `strict`.
      */
     pids_limit?: number;
     /**
@@ -370,7 +378,7 @@ export interface Run {
      */
     read_only_root?: boolean;
     /**
-     * Also drop the capabilities with which a container that starts as root prepares its directories and changes its user: CHOWN, DAC_OVERRIDE, FOWNER, SETGID and SETUID.
+     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
      */
     strict?: boolean;
   };

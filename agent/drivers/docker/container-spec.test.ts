@@ -5,8 +5,7 @@ import type { UnitSpec } from '#plan/shared/unit.ts';
 import { containerBody, debugContainerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
 
 const spec = unitSpec();
-const bodyOf = (change: Partial<UnitSpec>, isRoot = true) =>
-  containerBody(unitSpec(change), {}, { cpus: 1, isRoot, logs: undefined, readsFiles: true });
+const bodyOf = (change: Partial<UnitSpec>) => containerBody(unitSpec(change), {}, { cpus: 1, logs: undefined, readsFiles: true });
 
 test("a service's container options become those of Docker, and its labels never replace those of the agent", () => {
   const {
@@ -55,12 +54,6 @@ test('a read-only container has a writable /tmp, and keeps its own', () => {
   assert.deepEqual(Object.keys(tmpfsOf({}) ?? {}), ['/tmp']);
   assert.deepEqual(tmpfsOf({ container: { tmpfs: [{ path: '/tmp', size_bytes: 4096 }] } }), { '/tmp': 'size=4096' });
   assert.deepEqual(tmpfsOf({ volumes: [{ source: 'data', target: '/tmp', readOnly: false }] }), {});
-});
-
-test('only a container that starts as root gets the capabilities for root', () => {
-  const sandbox = { ...spec.sandbox, capAdd: ['CHOWN', 'NET_RAW'], rootCapabilities: ['CHOWN', 'SETUID'] };
-  assert.deepEqual(bodyOf({ sandbox }).HostConfig?.CapAdd, ['CHOWN', 'NET_RAW', 'SETUID']);
-  assert.deepEqual(bodyOf({ sandbox }, false).HostConfig?.CapAdd, ['CHOWN', 'NET_RAW']);
 });
 
 const [ms, s] = [1_000_000, 1_000_000_000];

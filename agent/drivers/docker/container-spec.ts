@@ -107,15 +107,13 @@ interface Circumstances {
   logs: string | undefined;
   /** Whether containers can read private files of this machine. */
   readsFiles: boolean;
-  /** Whether the app starts as root. */
-  isRoot: boolean;
   healthcheck?: HealthConfig | undefined;
 }
 
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
-  { cpus, healthcheck, isRoot, logs, readsFiles }: Circumstances,
+  { cpus, healthcheck, logs, readsFiles }: Circumstances,
 ): ContainerCreateOptions {
   const { address, container = {}, dns, publish, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
@@ -143,9 +141,9 @@ export function containerBody(
       RestartPolicy: { Name: 'no' },
       ...(logs === 'json-file' ? boundedLogs : {}),
       CapDrop: ['ALL'],
-      CapAdd: [...new Set([...sandbox.capAdd, ...(isRoot ? (sandbox.rootCapabilities ?? []) : [])])],
+      CapAdd: sandbox.capAdd,
       SecurityOpt: sandbox.noNewPrivileges ? ['no-new-privileges'] : [],
-      PidsLimit: sandbox.pidsLimit,
+      ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
       ReadonlyRootfs: sandbox.readOnlyRoot,
       Tmpfs: tmpfsOf(spec),
       ...optionsOf(container),

@@ -26,7 +26,6 @@ import { dockerConfigDirectory } from '#registry/logins.ts';
 import { StartQueue } from './start-queue.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
-import { isRootUser } from '#plan/shared/unit.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
 export interface DockerOptions {
@@ -234,14 +233,11 @@ class DockerEngine implements ContainerEngine {
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs } = machine;
     const startsEarly = Number.parseInt(machine.ServerVersion ?? '') >= startInterval.release;
-    const { check, image = '', sandbox, user } = spec;
-    const hasRootRights = (sandbox.rootCapabilities ?? []).length > 0;
-    const dependsOnImage = (hasRootRights && user === undefined) || (check && !check.command);
-    const ofImage = dependsOnImage ? await this.images.configOf(image) : {};
-    const isRoot = hasRootRights && isRootUser(user ?? ofImage.User);
+    const { check, image = '' } = spec;
+    const ofImage = check && !check.command ? await this.images.configOf(image) : {};
     const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, startsEarly);
     const client = healthcheck && startsEarly ? this.#checked : this.#work;
-    const body = containerBody(spec, secretEnv, { cpus, healthcheck, isRoot, logs, readsFiles: canReadPrivateFiles(machine) });
+    const body = containerBody(spec, secretEnv, { cpus, healthcheck, logs, readsFiles: canReadPrivateFiles(machine) });
     const until = this.#clock.monotonic() + lingerMs;
     for (;;) {
       try {

@@ -5,18 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import Docker from 'dockerode';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { containerOptionsOf, resolveRun } from '#model/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, resolveRun } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { Run } from '#model/generated.ts';
-import { rootCapabilities } from '#plan/access/node-policy.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
 const labels = { cluster: 'fields', node: 'node-1', service: 'web', instance: 'web-0', revision: 'r1' };
-const userImage = 'localhost/as-user:1';
 let handle: DockerEngineHandle;
 let docker: Docker;
 let filesDirectory: string;
@@ -26,6 +24,7 @@ before(async () => {
   docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
   filesDirectory = await mkdtemp(join(tmpdir(), 'photoncloud-files-'));
   await ensureBenchImage(handle);
+  await ensureProgramsImage(handle);
 });
 after(async () => {
   await handle?.stop();
@@ -52,10 +51,9 @@ function create(engine: ContainerEngine, script: string, given: Run): Promise<st
     ...(user !== undefined && { user }),
     stopSignal: 'SIGTERM',
     sandbox: {
-      capAdd: sandbox.cap_add,
-      rootCapabilities: rootCapabilities(run),
+      capAdd: capabilitiesOf(run),
       noNewPrivileges: sandbox.no_new_privileges,
-      pidsLimit: sandbox.pids_limit,
+      ...(sandbox.pids_limit !== undefined && { pidsLimit: sandbox.pids_limit }),
       readOnlyRoot: sandbox.read_only_root,
     },
     container: containerOptionsOf(run),
@@ -129,14 +127,71 @@ test('an entrypoint that starts as root prepares its directory and changes its u
   assert.match((await printed(entrypoint, { files, sandbox: { strict: true } })).join(), /chown: .*Operation not permitted/);
 });
 
-test('a container that does not start as root can never get a capability, whether its image or its service names the user', async () => {
-  const bounds = '/busybox grep CapBnd /proc/self/status';
-  const made = await docker.createContainer({ Image: benchImage });
-  await made.commit({ repo: 'localhost/as-user', tag: '1', changes: 'USER 70' });
-  await made.remove();
-  assert.deepEqual(await printed(bounds), ['CapBnd:\t00000000000000cb']);
-  for (const run of [{ image: userImage }, { user: '70' }, { sandbox: { strict: true } }])
-    assert.deepEqual(await printed(bounds, run), ['CapBnd:\t0000000000000000'], JSON.stringify(run));
+test('a container has the capabilities and limits that plain Docker gives it, as root and as another user', async () => {
+  const script =
+    '/busybox grep -E "^(Cap|NoNewPrivs|Seccomp:)" /proc/self/status; /busybox cat /sys/fs/cgroup/pids.max /sys/fs/cgroup/pids/pids.max 2>&-';
+  for (const user of ['0', '70']) {
+    const plain = await docker.createContainer({ Image: benchImage, User: user, Tty: true, Cmd: ['/busybox', 'sh', '-c', script] });
+    await plain.start();
+    await plain.wait();
+    const expected = String(await plain.logs({ stdout: true }))
+      .trim()
+      .split('\r\n');
+    await plain.remove();
+    assert.ok(expected.includes('CapBnd:\t00000000a80425fb'), expected.join());
+    assert.deepEqual(await printed(script, { user }), expected);
+  }
+  assert.match((await printed(script, { sandbox: { strict: true } })).join(), /CapBnd:\t0{16},.*NoNewPrivs:\t1,.*,512$/);
+  assert.match((await printed(script, { sandbox: { cap_drop: ['NET_RAW'] } })).join(), /CapBnd:\t00000000a80405fb/);
+});
+
+/** What a script of `programsImage` prints, with its errors. */
+async function ofPrograms(script: string, run: Run = {}): Promise<string> {
+  return (await printed(`export PATH=/usr/bin:/usr/sbin:/bin HOME=/tmp; exec 2>&1\n${script}`, { image: programsImage, ...run })).join(
+    '\n',
+  );
+}
+
+test('tini passes a signal to its child of another user; without KILL it fails', async () => {
+  const child = 'trap \\"echo stopped; exit\\" TERM; echo >/tmp/up; while :; do sleep 0.1; done';
+  const script = `mkfifo -m 666 /tmp/up; tini -s -- su app -c "${child}" & cat /tmp/up; kill $!; wait $!`;
+  assert.equal(await ofPrograms(script), 'stopped');
+  assert.match(await ofPrograms(script, { sandbox: { cap_drop: ['KILL'] } }), /Operation not permitted/);
+});
+
+test('Caddy with a file capability serves port 80, also as another user than root; in a strict sandbox it does not start', async () => {
+  const script = [
+    'caddy version >/dev/null || exit',
+    'caddy file-server --listen :80 --root /www >/tmp/log 2>&1 &',
+    'until wget -qO- http://127.0.0.1/healthz 2>/dev/null; do pidof caddy >/dev/null || [ -z "$(cat /tmp/log)" ] || exec cat /tmp/log; sleep 0.1; done',
+  ].join('\n');
+  // Docker otherwise opens low ports to all users.
+  const sysctls = { 'net.ipv4.ip_unprivileged_port_start': '1024' };
+  for (const user of ['root', 'app']) assert.equal(await ofPrograms(script, { user, sysctls }), 'ok', user);
+  assert.match(await ofPrograms(script, { sandbox: { strict: true } }), /caddy: Operation not permitted/);
+});
+
+test('a setuid program becomes root, unless the service forbids new privileges', async () => {
+  assert.equal(await ofPrograms('setuid-id -u', { user: 'app' }), '0');
+  assert.equal(await ofPrograms('setuid-id -u', { user: 'app', sandbox: { no_new_privileges: true } }), '70');
+});
+
+test('sshd accepts a login; without SYS_CHROOT it fails', async () => {
+  const script = [
+    "ssh-keygen -q -t ed25519 -N '' -f /etc/key",
+    '/usr/sbin/sshd -f /dev/null -h /etc/key -E /tmp/log -o AuthorizedKeysFile=/etc/key.pub -o StrictModes=no',
+    'until grep -q listening /tmp/log; do sleep 0.1; done',
+    'ssh -q -i /etc/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null app@127.0.0.1 id -un || cat /tmp/log',
+  ].join('\n');
+  assert.equal(await ofPrograms(script), 'app');
+  assert.match(await ofPrograms(script, { sandbox: { cap_drop: ['SYS_CHROOT'] } }), /chroot.*Operation not permitted/);
+});
+
+test('a program starts 700 threads, but not in a strict sandbox', async () => {
+  const threads = 'fs.promises.readdir("/proc/self/task").then(({ length }) => console.log(length > 700))';
+  const script = `UV_THREADPOOL_SIZE=700 node -e '${threads}' || echo failed`;
+  assert.equal(await ofPrograms(script), 'true');
+  assert.match(await ofPrograms(script, { sandbox: { strict: true } }), /failed$/);
 });
 
 test('configuration files are read-only, stay as long as their container, and are removed with it', async () => {

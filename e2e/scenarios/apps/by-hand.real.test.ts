@@ -276,7 +276,7 @@ test('reordered keys and explicit defaults change neither digest nor diff, and r
   const life = await lifeOf(engine, cluster, 'same');
   const spelled = {
     ...service,
-    run: { ...(service['run'] as Manifest), stop_timeout_s: 10, args: [], volumes: [], sandbox: { no_new_privileges: true } },
+    run: { ...(service['run'] as Manifest), stop_timeout_s: 10, args: [], volumes: [], sandbox: { no_new_privileges: false } },
   };
   for (const variant of [reversed(service), reversed(spelled)] as Manifest[]) {
     const text = JSON.stringify({ ...variant, kind: 'Service' });

@@ -67,9 +67,11 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     if (/^[^/]$/.test(source)) refuse(`$.run.volumes[${at}].source`, source, `must have at least two characters; found ${show(source)}`);
     if (/^\/+$/.test(target)) refuse(`$.run.volumes[${at}].target`, target, 'must be a directory below the root');
   }
-  for (const [at, name] of (run.sandbox?.cap_add ?? []).entries()) {
-    if (!capabilities.has(name))
-      refuse(`$.run.sandbox.cap_add[${at}]`, name, `must be a Linux capability without the prefix CAP_; found ${show(name)}`);
+  for (const field of ['cap_add', 'cap_drop'] as const) {
+    for (const [at, name] of (run.sandbox?.[field] ?? []).entries()) {
+      if (!capabilities.has(name))
+        refuse(`$.run.sandbox.${field}[${at}]`, name, `must be a Linux capability without the prefix CAP_; found ${show(name)}`);
+    }
   }
   for (const [name, address] of Object.entries(run.extra_hosts ?? {})) {
     if (address !== 'host-gateway' && !isIp(address))

@@ -12,7 +12,7 @@ test('explicit defaults are removed', () => {
     drain_s: 30,
     routes: [],
     placement: {},
-    run: { ...service.run, driver: 'docker', args: [], volumes: [], stop_timeout_s: 10, sandbox: { no_new_privileges: true } },
+    run: { ...service.run, driver: 'docker', args: [], volumes: [], stop_timeout_s: 10, sandbox: { no_new_privileges: false } },
   };
   assert.deepEqual(withoutDefaults('service', spelled), withoutDefaults('service', service));
   assert.deepEqual(withoutDefaults('service', service), service, 'explicit values stay, an empty string too');

@@ -2,7 +2,7 @@
 // and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
-import { hostPortsOf, standardCapabilities } from '#model/defaults.ts';
+import { hostPortsOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
@@ -75,11 +75,6 @@ function covers(entry: string, access: string): boolean {
   if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
   if (allowed.value === '') return true;
   return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
-}
-
-/** The standard capabilities that a container gets if it starts as root. */
-export function rootCapabilities({ sandbox }: Pick<Run, 'sandbox'>): string[] {
-  return sandbox?.strict ? [] : [...standardCapabilities];
 }
 
 function isWithin(path: string, directory: string): boolean {

@@ -3,11 +3,10 @@
 // (`stop_after_s`, `health.restart_after_s`). An unreachable engine causes no step. A leaving unit is drained before it is stopped. No
 // instance waits for another one.
 import { areNamesUnproven, isFilterPending, isSidecarPending } from './packet-filter/packet-filter.ts';
-import { containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { rootCapabilities } from '#plan/access/node-policy.ts';
 import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
@@ -366,10 +365,9 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(check && { check }),
     ...(assignment.job && { once: true }),
     sandbox: {
-      capAdd: run.sandbox.cap_add,
-      ...(isContainer && { rootCapabilities: rootCapabilities(run) }),
+      capAdd: isContainer ? capabilitiesOf(run) : run.sandbox.cap_add,
       noNewPrivileges: run.sandbox.no_new_privileges,
-      pidsLimit: run.sandbox.pids_limit,
+      ...(run.sandbox.pids_limit !== undefined && { pidsLimit: run.sandbox.pids_limit }),
       readOnlyRoot: run.sandbox.read_only_root,
     },
     ...(isContainer && { container: containerOptionsOf(run) }),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reasonOf } from '#model/reasons.ts';
+import { dockerCapabilities } from '#model/defaults.ts';
 import type { Assignment, Run } from '#model/generated.ts';
 import { desiredServer } from './caddy.ts';
 import { planAgainInMs, planNode } from './node.ts';
@@ -304,7 +305,7 @@ test('an app gets its environment, port and sandbox', () => {
   assert.equal(action?.kind === 'create_unit' && action.spec.image, undefined);
 });
 
-test('a container gets the fields of its service, and the standard capabilities', () => {
+test('a container gets the fields of its service, and the sandbox of Docker unless it is strict', () => {
   const specOf = (run: Run): UnitSpec | undefined => {
     const state = nodeState({ assignments: [assignment('a', { run })], networks: { known: true, value: [network()] } });
     const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
@@ -313,8 +314,11 @@ test('a container gets the fields of its service, and the standard capabilities'
   const run: Run = { image: 'app:1', init: true, files: [{ path: '/a', content: 'b' }], sandbox: { cap_add: ['NET_RAW'] } };
   const { container, sandbox } = specOf(run) ?? {};
   assert.deepEqual(container, { init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
-  assert.deepEqual([sandbox?.capAdd, sandbox?.rootCapabilities], [['NET_RAW'], ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID']]);
-  assert.deepEqual(specOf({ ...run, sandbox: { strict: true } })?.sandbox.rootCapabilities, []);
+  assert.deepEqual(sandbox, { capAdd: dockerCapabilities, noNewPrivileges: false, readOnlyRoot: false });
+  const strict = specOf({ ...run, sandbox: { strict: true, cap_add: ['KILL'], no_new_privileges: false } })?.sandbox;
+  assert.deepEqual(strict, { capAdd: ['KILL'], noNewPrivileges: true, pidsLimit: 512, readOnlyRoot: false });
+  assert.deepEqual(specOf({ ...run, sandbox: { cap_drop: ['ALL'], cap_add: ['KILL'] } })?.sandbox, { ...sandbox, capAdd: ['KILL'] });
+  assert.deepEqual(specOf({ ...run, sandbox: { cap_drop: ['AUDIT_WRITE'] } })?.sandbox.capAdd, dockerCapabilities.slice(1));
   assert.equal(specOf({ driver: 'process', command: ['/app'] })?.container, undefined);
   assert.equal(specOf({ ...run, env: { PORT: '4000' } })?.env['PORT'], '4000');
 });

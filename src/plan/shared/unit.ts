@@ -110,20 +110,15 @@ export interface UnitSpec {
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;
   sandbox: {
+    /** All capabilities of a container. */
     capAdd: string[];
-    /** Only for a container that starts as root. */
-    rootCapabilities?: string[];
     noNewPrivileges: boolean;
-    pidsLimit: number;
+    /** Absent: no limit. */
+    pidsLimit?: number;
     readOnlyRoot: boolean;
   };
   /** Only with `isContainer`. */
   container?: ContainerOptions;
-}
-
-/** Whether a user, with or without a group, is root. An image without a user starts as root. */
-export function isRootUser(user = ''): boolean {
-  return /^(root|0*)(:|$)/.test(user);
 }
 
 /** The bridge of a service on this node. */

@@ -46,7 +46,8 @@ test('no capability is advised if it would not help', () => {
     assert.equal(capabilityRemedy(run, other), undefined, other);
 });
 
-test('an image with the standard capabilities gets no advice', () => {
+test('an image with the default capabilities gets no advice, unless its service drops them', () => {
   const printed = "chown: changing ownership of '/data': Operation not permitted";
   assert.equal(capabilityRemedy({ image: 'app:1' }, printed), undefined);
+  assert.match(capabilityRemedy({ image: 'app:1', sandbox: { cap_drop: ['CHOWN', 'SETGID'] } }, printed) ?? '', /\[SETGID, CHOWN\]/);
 });

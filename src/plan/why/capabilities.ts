@@ -2,8 +2,7 @@
 // Guarantees: names only capabilities that the container lacks; names none for a process, or for an app that does not start as root.
 import type { Run } from '#model/generated.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import { rootCapabilities } from '#plan/access/node-policy.ts';
-import { isRootUser } from '#plan/shared/unit.ts';
+import { capabilitiesOf } from '#model/defaults.ts';
 
 interface Refusal {
   says: RegExp;
@@ -11,6 +10,8 @@ interface Refusal {
   takes: readonly string[];
 }
 
+/** With or without a group. Without a user, most images start as root. */
+const rootUser = /^(root|0*)(:|$)/;
 const notPermitted = /not permitted|\bEPERM\b/i;
 const toChangeUser = ['SETUID', 'SETGID', 'CHOWN'];
 const refusals: readonly Refusal[] = [
@@ -30,8 +31,8 @@ const closed: Refusal = {
 
 /** What to add to a service whose app ended with this output; undefined if it ended for another reason. ` | ` separates the lines. */
 export function capabilityRemedy(run: Run | undefined, output: string): string | undefined {
-  if (!run || !abilitiesOf(run).isContainer || !isRootUser(run.user)) return undefined;
-  const has = [...rootCapabilities(run), ...(run.sandbox?.cap_add ?? [])];
+  if (!run || !abilitiesOf(run).isContainer || !rootUser.test(run.user ?? '')) return undefined;
+  const has = capabilitiesOf(run);
   const lines = output.split(' | ');
   const known = has.includes('SETUID') ? [...refusals, closed] : refusals;
   const met = known.filter(({ says, doing }) => lines.some((line) => says.test(line) && doing.test(line)));

@@ -22,8 +22,9 @@ check test test-real test-all: export GOGC := 400
 help: ## Show the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | column -t -s $$'\t'
 
-setup: $(validators) ## Install npm packages and, as root on Debian, etcd, Docker and Caddy
+setup: $(validators) ## Install npm packages and, as root on Debian, etcd, Docker, Caddy and the files of booted machines
 	@e2e/setup.sh
+	@[[ $$(id -u) != 0 ]] || e2e/machines/image.sh >/dev/null
 
 node_modules/.setup: package.json package-lock.json
 	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js with npm (any version from 20 on; the project brings its own Node 24)' >&2; exit 1; }

@@ -161,7 +161,8 @@ async function main(): Promise<void> {
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
   guardChildren();
-  await globalSetup(real);
+  // Booted machines have their own Docker.
+  await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/')));
   const env = {
     ...process.env,
     NODE_COMPILE_CACHE: join(work, 'compiled'),

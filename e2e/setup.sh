@@ -2,6 +2,7 @@
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static busybox, openssl, tools for
 # network namespaces, an image registry, an ACME server, shells, Prometheus, nginx, and clients and databases for tests of the mesh, with
 # gRPC for Go and Python, and programs that need the capabilities of a container.
+# debootstrap builds the root file system of booted machines.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -10,7 +11,7 @@ set -euo pipefail
 declare -A package_of=(
   [etcd]=etcd-server [etcdctl]=etcd-client [caddy]=caddy [dockerd]=docker.io [docker]=docker.io [docker-registry]=docker-registry
   [iptables]=iptables [nft]=nftables [busybox]=busybox-static [openssl]=openssl [curl]=curl [ip]=iproute2
-  [perl]=perl [nsenter]=util-linux
+  [perl]=perl [nsenter]=util-linux [debootstrap]=debootstrap
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble
   [nginx]=nginx [zsh]=zsh [fish]=fish [promtool]=prometheus

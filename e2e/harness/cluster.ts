@@ -17,7 +17,7 @@ import { createScratch, freePort, patienceMs, type Program, processesNaming, typ
 import { isObject } from '#model/json.ts';
 
 /** The longest lease that a controller accepts. */
-const longLeaseS = 300;
+export const longLeaseS = 300;
 
 export interface ClusterOptions {
   name: string;
@@ -239,7 +239,8 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   };
 }
 
-async function setTimings(ctl: Cluster['ctl'], timings: Partial<Timings>): Promise<void> {
+/** Changes timings in the record of the cluster. */
+export async function setTimings(ctl: Cluster['ctl'], timings: Partial<Timings>): Promise<void> {
   const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout);
   const put = await ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, timings: { ...meta.timings, ...timings } }));
   if (put.code !== 0) throw new Error(`could not set the timings: ${put.stderr}`);

@@ -10,7 +10,12 @@ import { join } from 'node:path';
 import { isAlive, kernelProcess, processesNaming } from '#platform/system/procfs.ts';
 
 /** Prefixes of directory names, by kind. */
-export const kinds = { run: 'photoncloud-run-', docker: 'photoncloud-docker-', net: 'photoncloud-net-' } as const;
+export const kinds = {
+  run: 'photoncloud-run-',
+  docker: 'photoncloud-docker-',
+  machine: 'photoncloud-machine-',
+  net: 'photoncloud-net-',
+} as const;
 
 const ownerVariable = 'PHOTONCLOUD_OWNER';
 /** startProgram, a private Docker engine, agents and `photoncloud-ctl dev` set these for all their children. */

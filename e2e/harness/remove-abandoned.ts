@@ -2,14 +2,16 @@
 import { existsSync } from 'node:fs';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { removeNet } from '#e2e/hosts/net.ts';
+import { removeMachine } from '#e2e/machines/machine.ts';
 import { removeEngine } from './servers/dockerd.ts';
 import { abandoned, endProcesses, isRunning, kinds, processesOfAbandoned } from './owned.ts';
 import { removeScratch, waitFor } from './scratch.ts';
 
-/** In this order: the agents, then their Docker engine, then its network. */
+/** In this order: the agents, then their Docker engine, then booted machines, then the network. */
 const removers: readonly [keyof typeof kinds, (dir: string) => Promise<void>][] = [
   ['run', removeScratch],
   ['docker', removeEngine],
+  ['machine', removeMachine],
   ['net', removeNet],
 ];
 

@@ -60,7 +60,7 @@ export async function killAll(find: () => Promise<number[]>, what: string): Prom
 }
 
 /** Keeps the logs of the last run of each name, to explain failed tests. */
-const keptLogs = join(import.meta.dirname, '../../.work/logs');
+export const keptLogs = join(import.meta.dirname, '../../.work/logs');
 
 function keepLogs(name: string, dir: string): void {
   const kept = join(keptLogs, name);

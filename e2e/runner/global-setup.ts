@@ -21,10 +21,10 @@ const rewordReasons: Plugin = {
   },
 };
 
-export async function globalSetup(hasRealParts: boolean): Promise<void> {
+export async function globalSetup(needsDocker: boolean): Promise<void> {
   await buildPrograms(programDir, undefined, isReworded ? [rewordReasons] : []);
   if (isReworded) process.env['NODE_OPTIONS'] = `--import=${import.meta.resolve('#model/testing/reword-reasons.ts')}`;
-  if (!hasRealParts) return;
+  if (!needsDocker) return;
   // Dozens of etcd and Docker processes share the processors: their idle threads would spin.
   process.env['GOMAXPROCS'] = '1';
   engine = await ensureDocker();

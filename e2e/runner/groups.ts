@@ -31,6 +31,7 @@ export const longest = [
   'e2e/scenarios/faults/steps.real.test.ts',
   'e2e/scenarios/apps/placing.real.test.ts',
   'e2e/hosts/',
+  'e2e/machines/',
   'e2e/scenarios/security/access.test.ts',
   'e2e/scenarios/security/',
   'e2e/scenarios/',
@@ -74,7 +75,7 @@ export function groupsOf(files: readonly string[], read: (file: string) => strin
       name,
       files: members,
       isBackground: background.includes(name),
-      hasCluster: /^e2e\/(scenarios|hosts|load)\//.test(name),
+      hasCluster: /^e2e\/(scenarios|hosts|machines|load)\//.test(name),
       isHeavy: heavy.includes(name),
     }))
     .sort((one, other) => rank(one) - rank(other));

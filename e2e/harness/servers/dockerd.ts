@@ -20,18 +20,18 @@
 // - dockerd chooses the storage driver: overlay2 if the file system supports it, otherwise vfs.
 // - The path of a unix socket has at most 107 bytes, so the directory must be short.
 import { execFile, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, openSync, closeSync, readdirSync, readFileSync, rmSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, openSync, closeSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import Docker from 'dockerode';
+import { cgroupPids, createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import { endProcesses, idOf, kinds, ownDirectory, processesOf } from '#e2e/harness/owned.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
 import { killAll, waitFor } from '#e2e/harness/scratch.ts';
 import { type SocketProxy, startSocketProxy } from './socket-proxy.ts';
 
 const run = promisify(execFile);
-const cgroupRoot = '/sys/fs/cgroup';
 const startTimeoutMs = 150_000;
 const path = `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`;
 
@@ -156,7 +156,7 @@ class PrivateEngine implements PrivateDocker {
 
   async start(): Promise<void> {
     const bridge = await makeBridge(this.#id, this.#options.enter ?? []);
-    raiseShare(this.#id);
+    createCgroups(`${kinds.docker}${this.#id}`);
     if (!runningFrom(this.#containerdPidFile, this.#dir)) await this.#startContainerd();
     // A killed dockerd leaves its pid file. While the old process is a zombie, the next dockerd would treat it as running.
     if (!this.#pid()) rmSync(this.#pidFile, { force: true });
@@ -261,7 +261,7 @@ class PrivateEngine implements PrivateDocker {
   }
 
   crash(): Promise<void> {
-    const left = (): number[] => [...processesOf(this.#dir), ...cgroupPids(this.#id)];
+    const left = (): number[] => [...processesOf(this.#dir), ...cgroupPids(`${kinds.docker}${this.#id}`)];
     return killAll(() => Promise.resolve(left()), 'every process of the engine');
   }
 
@@ -356,7 +356,7 @@ export async function removeEngine(dir: string): Promise<void> {
   const socketPath = join(dir, 'docker.sock');
   if (await answers(socketPath)) await removeContents(client(socketPath));
   await endDockerd(dir, 'SIGTERM').catch(() => endDockerd(dir, 'SIGKILL'));
-  await killCgroups(id);
+  await removeCgroups(`${kinds.docker}${id}`);
   await endProcesses(() => processesOf(dir), dir);
   // Read the bridges before the unmount: the data root may be on a separate disk.
   const bridges = [bridgeName(id), ...bridgesOf(dir)];
@@ -397,53 +397,4 @@ function mountsBelow(dir: string): string[] {
     .map((line) => line.split(' ')[1] ?? '')
     .filter((mount) => mount.startsWith(`${dir}/`))
     .sort((a, b) => b.length - a.length);
-}
-
-/**
- * By default, the kernel gives all containers of an engine together as much processor time as a single program outside: on a machine that is
- * busy with other tests, apps would not answer for seconds.
- */
-function raiseShare(id: string): void {
-  const isV2 = existsSync(join(cgroupRoot, 'cgroup.controllers'));
-  const group = join(cgroupRoot, isV2 ? '' : 'cpu', `${kinds.docker}${id}`);
-  const [file, usual] = isV2 ? ['cpu.weight', 100] : ['cpu.shares', 1_024];
-  mkdirSync(group, { recursive: true });
-  // A machine without the controller has no shares.
-  if (existsSync(join(group, file))) writeFileSync(join(group, file), String(8 * usual));
-}
-
-/** Directories of the engine's cgroup parent: one for each controller in cgroup v1, a single one in v2. */
-function cgroupsOf(id: string): string[] {
-  if (!existsSync(cgroupRoot)) return [];
-  return ['', ...readdirSync(cgroupRoot)]
-    .map((hierarchy) => join(cgroupRoot, hierarchy, `${kinds.docker}${id}`))
-    .filter((dir) => existsSync(dir) && statSync(dir).isDirectory());
-}
-
-/** Cgroups of the containers, then their parent. */
-function groupsOf(id: string): string[] {
-  return cgroupsOf(id).flatMap((parent) => {
-    const groups = readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-    return [...groups.map((entry) => join(parent, entry.name)), parent];
-  });
-}
-
-function pidsOf(group: string): number[] {
-  return existsSync(group) ? readFileSync(join(group, 'cgroup.procs'), 'utf8').split('\n').filter(Boolean).map(Number) : [];
-}
-
-/** Container processes can outlive dockerd, containerd and their shim; their cgroup still identifies them. */
-function cgroupPids(id: string): number[] {
-  return [...new Set(groupsOf(id).flatMap(pidsOf))];
-}
-
-async function killCgroups(id: string): Promise<void> {
-  for (const group of groupsOf(id)) {
-    await killAll(() => Promise.resolve(pidsOf(group)), `processes in ${group}`);
-    try {
-      rmdirSync(group);
-    } catch {
-      // Already removed, or still busy: an empty cgroup is harmless.
-    }
-  }
 }

@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# boot.sh DISK IMAGE NODE NAME: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads the
+# machine's address once its cable is connected, and becomes systemd.
+# Guarantees: all mounts are in the machine's own namespace. Settings of the kernel that it shares with the tests are read-only.
+set -euo pipefail
+disk=$1 image=$2 node=$3 name=$4
+root=$disk/root
+
+echo waiting for the cable
+read -r address
+# With the same hardware address at each boot, the ARP caches of other machines stay valid.
+ip link set eth0 address "$(printf '02:00:%02x:%02x:%02x:%02x' ${address//./ })"
+# No machine has this address, so no packet leaves the test network.
+ip route add default via "${address%.*}.254"
+
+[[ -d $disk/files ]] && is_new=false || is_new=true
+# `volatile` saves a sync of the tests' whole file system at each shutdown. It needs an empty work directory.
+rm -rf "$disk/work"
+mkdir -p "$disk"/{files,work,root,docker,containerd}
+mount -t overlay overlay -o "volatile,lowerdir=$image,upperdir=$disk/files,workdir=$disk/work" "$root"
+cd "$root"
+
+if $is_new; then
+  mkdir -p var/lib/{docker,containerd} etc/docker
+  touch usr/local/bin/node etc/.updated var/.updated
+  echo "$name" >etc/hostname
+  printf '127.0.0.1 localhost\n%s %s\n' "$address" "$name" >etc/hosts
+  echo 'nameserver 127.0.0.1' >etc/resolv.conf
+  tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
+  chroot . ssh-keygen -q -t ed25519 -N '' -C "$name" -f /etc/ssh/ssh_host_ed25519_key
+  echo '{ "live-restore": true }' >etc/docker/daemon.json
+  # The agent starts its own Caddy. The other units need hardware or the kernel's settings, or only cost time.
+  for unit in caddy.service systemd-{sysctl,binfmt,modules-load,pstore}.service proc-sys-fs-binfmt_misc.automount \
+    systemd-journald-audit.socket sys-kernel-{config,debug,tracing}.mount sys-fs-fuse-connections.mount dev-hugepages.mount \
+    modprobe@.service getty.target e2scrub_reap.service timers.target; do
+    ln -s /dev/null "etc/systemd/system/$unit"
+  done
+fi
+
+# Docker can't keep its layers on an overlay file system.
+mount --bind "$disk/docker" var/lib/docker
+mount --bind "$disk/containerd" var/lib/containerd
+mount --bind -o ro "$node" usr/local/bin/node
+
+mount -t tmpfs -o mode=755 tmpfs dev
+mkdir dev/{pts,shm}
+cp -a /dev/{null,zero,full,random,urandom,tty} dev/
+mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts dev/pts
+ln -s pts/ptmx dev/ptmx
+
+mount -t proc proc proc
+# systemd and Docker would raise limits of the whole kernel. The settings of the network belong to the machine's namespace.
+mount --bind -o ro proc/sys proc/sys
+mount --bind -o ro proc/sysrq-trigger proc/sysrq-trigger 2>/dev/null || [[ ! -e proc/sysrq-trigger ]]
+mount --bind /proc/sys/net proc/sys/net
+cat /proc/sys/kernel/random/uuid >dev/.boot_id
+mount --bind -o ro dev/.boot_id proc/sys/kernel/random/boot_id
+
+mount -t sysfs -o ro sysfs sys
+# The same hierarchies as outside. In the cgroup namespace, the machine's cgroup is the root of each.
+while read -r _ path type options _; do
+  mkdir -p ".$path"
+  case $type in
+  tmpfs) mount -t tmpfs -o mode=755 tmpfs ".$path" ;;
+  cgroup) mount -t cgroup -o "${options/name=/none,name=}" cgroup ".$path" ;;
+  cgroup2) mount -t cgroup2 cgroup2 ".$path" ;;
+  esac
+done <<<"$(grep ' /sys/fs/cgroup' /proc/mounts)"
+
+mkdir -p .outside
+pivot_root . .outside
+hash -r
+umount -l /.outside
+rmdir /.outside
+mount --make-rshared /
+exec env -i container=other /lib/systemd/systemd </dev/null

@@ -1,0 +1,45 @@
+// A cluster that was installed as docs/install.md says works. Also the example for tests on such a cluster.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+
+let cluster: InstalledCluster;
+let deployer: Person;
+
+before(async () => {
+  cluster = await installCluster({
+    name: 'installed',
+    machines: [{ roles: 'ingress', agent: { policy: { logs: false } } }],
+    storeFlags: '--quota 128MiB',
+  });
+  deployer = await cluster.addPerson('deployer');
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+const routeAnswers = (): Promise<boolean> =>
+  waitFor('the route', async () => (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
+
+test("a deployer's container is served by its route", async () => {
+  await deployer.apply([serviceOf('web', { routes: [{ host: 'web.example' }] }, { image: busyboxImage })]);
+  await readyInstances(cluster, 'web', 1);
+  await routeAnswers();
+});
+
+test('a deployer has neither the rights of an operator nor those of root', async () => {
+  const token = await deployer.ctl(['node', 'token', 'create']);
+  assert.equal(token.code, 1);
+  assert.match(token.stderr, /operator/);
+  assert.match((await cluster.first.run('ls /etc/photoncloud/ca', { user: deployer.user })).stderr, /Permission denied/);
+});
+
+test('the agent and the store run with the given settings', async () => {
+  assert.match(await cluster.first.must('pgrep -af bin/photoncloud-chainfire'), /--quota 128MiB/);
+  const refused = await cluster.admin.ctl(['logs', 'web']);
+  assert.match(refused.stderr, /policy\.logs/);
+  await cluster.configureAgent(cluster.first, { policy: { logs: true } });
+  await waitFor('the agent to allow logs', async () => (await cluster.admin.ctl(['logs', 'web'])).code === 0);
+});

@@ -1,0 +1,198 @@
+// A cluster on booted machines, installed as docs/install.md says: `init` and the units of systemd are read from that page.
+// The first machine runs the embedded store and the controller, and is a node too, so most tests need only one. Its environment is prod.
+//
+//   before(async () => (cluster = await installCluster({ name: 'example', machines: [{ roles: 'ingress' }] })));
+//   afterEach((t) => cluster?.explainFailure(t));
+//   after(() => cluster?.stop());
+//
+// cluster.real.test.ts is a whole example. machine.ts has the commands, files and faults of a machine, images.ts its images.
+// The cluster is `Stored`: `readRecord`, `revokeLease`, `instances` and `readyInstances` work on it, with the admin's certificate.
+// Unlike on that page, the leases of nodes are long, so that none expires on a busy machine: use `revokeLease`.
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import type { SuiteContext, TestContext } from 'node:test';
+import { parse, stringify } from 'smol-toml';
+import { longLeaseS, type Output, setTimings } from '#e2e/harness/cluster.ts';
+import { programDir } from '#e2e/harness/programs.ts';
+import { type Identity, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import type { Manifest } from '#e2e/scenarios/support.ts';
+import { addBusyboxImage } from './images.ts';
+import { bootMachines, type Machine, onAll, quote, type Site } from './machine.ts';
+
+/** Tables of node-agent.toml, such as `{ policy: { logs: false } }`. Each setting replaces that of the file. */
+export type AgentSettings = Record<string, Record<string, unknown>>;
+
+export interface MachineSetup {
+  /** Host name and node id; default `node-1`, `node-2` and so on. */
+  name?: string;
+  /** False: the machine gets the programs, but does not join. */
+  joins?: boolean;
+  /** As for `node token create`: `ingress`, `zone=a,disk=ssd`. */
+  roles?: string;
+  labels?: string;
+  agent?: AgentSettings;
+}
+
+export interface InstallOptions {
+  /** Of the kept journals, in `.work/logs/`. */
+  name: string;
+  /** Default: one machine. */
+  machines?: readonly [MachineSetup, ...MachineSetup[]];
+  /** More flags for the store, such as `--quota 128MiB`. */
+  storeFlags?: string;
+}
+
+/** A person with a certificate, and an account on the first machine. */
+export interface Person extends Stored {
+  readonly identity: Identity;
+  /** The account, for `machine.run`. */
+  readonly user: string;
+  /** Runs photoncloud-ctl, with any exit code. */
+  readonly ctl: (args: readonly string[], input?: string) => Promise<Output>;
+  /** Runs `apply` with these flags, with any exit code. A record without `kind` is a Service. */
+  tryApply(records: readonly Manifest[], ...flags: string[]): Promise<Output>;
+  /** The same, but rejects unless it succeeds. */
+  apply(records: readonly Manifest[], ...flags: string[]): Promise<void>;
+}
+
+export interface InstalledCluster extends Stored, Site {
+  /** Runs the store and the controller. */
+  readonly first: Machine;
+  /** The machine with this number, from 1. */
+  machine(number: number): Machine;
+  /** Root on the first machine, with the certificate of `init`. */
+  readonly admin: Person;
+  /** Creates a certificate as docs/store.md says, and an account without privileges. Both are named after the role. */
+  addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;
+  /** Changes the agent's settings, and restarts it. Does not wait for the agent's first pass. */
+  configureAgent(machine: Machine, settings: AgentSettings): Promise<void>;
+  /** For `afterEach`: prints the journals if the test has failed. */
+  explainFailure(test: TestContext | SuiteContext): Promise<void>;
+}
+
+const page = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
+const agentFile = '/etc/photoncloud/node-agent.toml';
+
+/** The first group of the pattern in the page, with the address of the real machine instead of the example's. */
+function fromPage(pattern: RegExp, first: Machine): string {
+  const text = pattern.exec(page)?.[1] ?? assert.fail(`docs/install.md has nothing that matches ${pattern}`);
+  return text.replaceAll('10.0.0.1:', `${first.ip}:`);
+}
+
+/** Saves the page's unit for a program on `machine`, and enables it. `flags` are added to its command. */
+export async function enableUnit(machine: Machine, first: Machine, program: string, flags = ''): Promise<void> {
+  const name = `photoncloud-${program}`;
+  const unit = fromPage(new RegExp(`^\`${name}\\.service\`:\\s+\`\`\`ini\\n(.*?)\`\`\``, 'ms'), first);
+  const input = unit.replace(/^ExecStart=.*/m, (line) => `${line} ${flags}`.trim());
+  await machine.must(`cat >/etc/systemd/system/${name}.service; systemctl enable --now ${name}`, { input });
+}
+
+/** Installs the built programs and `busyboxImage` on a new machine. */
+export async function installPrograms(machine: Machine): Promise<void> {
+  // Files that end in `.new` belong to a running build.
+  for (const name of readdirSync(programDir).filter((one) => one.startsWith('photoncloud-') && !one.endsWith('.new')))
+    await machine.write(`/usr/local/bin/${name}`, readFileSync(join(programDir, name)), 0o755);
+  await addBusyboxImage(machine);
+}
+
+/** Boots the machines, installs the cluster, and waits until all nodes are active. Every machine has `busyboxImage`. */
+export async function installCluster({ name, machines: setups = [{}], storeFlags }: InstallOptions): Promise<InstalledCluster> {
+  const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
+  const site = await bootMachines(name, hostnames);
+  const machine = (number: number): Machine => site.machines[number - 1] ?? assert.fail(`the cluster has no machine ${number}`);
+  const first = machine(1);
+  try {
+    await onAll(site.machines, installPrograms);
+    await first.must(fromPage(/^\$ (photoncloud-ctl [^\n]* init [^\n]*\\\n\s+--store-dir [^\n]*)/m, first));
+    await enableUnit(first, first, 'chainfire', storeFlags);
+    await enableUnit(first, first, 'controller');
+    const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
+    await waitFor('a controller to lead', async () => (await readStore(admin, 'controller/leader')).records.size > 0);
+    await setTimings(admin.ctl, { lease_s: longLeaseS });
+    await onAll(setups, async (setup, at) => setup.joins === false || joinNode(machine(at + 1), setup, { first, admin }));
+    const { clusterId, endpoints, identity } = admin;
+    return {
+      ...site,
+      clusterId,
+      endpoints,
+      identity,
+      first,
+      machine,
+      admin,
+      addPerson: (role) => addPerson(first, role),
+      configureAgent: async (node, settings) => {
+        await changeSettings(node, settings);
+        await node.must('systemctl restart photoncloud-agent');
+      },
+      explainFailure: async (test) => {
+        if ('passed' in test && !test.passed) process.stderr.write(`${test.name} failed\n${await site.journals()}\n`);
+      },
+    };
+  } catch (error) {
+    const journals = await site.journals();
+    await site.stop();
+    throw new Error(`could not install the cluster: ${(error as Error).message}\n${journals}`, { cause: error });
+  }
+}
+
+/** Creates a token, and returns the command that `node token create` prints. */
+export async function joinCommand(admin: Person, ...flags: string[]): Promise<string> {
+  // A new leader publishes its address a moment later.
+  return waitFor('a command to join with', async () => {
+    const { code, stdout, stderr } = await admin.ctl(['node', 'token', 'create', ...flags]);
+    assert.equal(code, 0, stderr);
+    return stdout.trim();
+  });
+}
+
+async function joinNode(machine: Machine, setup: MachineSetup, { first, admin }: { first: Machine; admin: Person }): Promise<void> {
+  const flags = (['roles', 'labels'] as const).flatMap((flag) => (setup[flag] === undefined ? [] : [`--${flag}=${setup[flag]}`]));
+  // The page stops the agent that `join` has started.
+  await machine.must(`${await joinCommand(admin, ...flags)} --no-start`);
+  if (setup.agent) await changeSettings(machine, setup.agent);
+  await enableUnit(machine, first, 'agent');
+  await waitFor(`${machine.name} to be active`, async () => (await readRecord(admin, `nodes/${machine.name}`))?.['state'] === 'active');
+}
+
+async function changeSettings(machine: Machine, settings: AgentSettings): Promise<void> {
+  const config: Record<string, unknown> = parse(await machine.read(agentFile));
+  for (const [table, fields] of Object.entries(settings)) config[table] = { ...(config[table] as object | undefined), ...fields };
+  await machine.must(`cat >${agentFile}`, { input: stringify(config) });
+}
+
+async function addPerson(first: Machine, role: string): Promise<Person> {
+  const dir = `/home/${role}/access`;
+  // Debian has a group `operator` already.
+  await first.must(`useradd --create-home --no-user-group ${role}
+    photoncloud-ctl store credentials --name ${role} --role ${role} --out ${dir}
+    chown -R ${role} ${dir}`);
+  return personOf(first, role, `${dir}/config.toml`);
+}
+
+interface CtlConfig {
+  cluster: { cluster_id: string; endpoints: string[]; ca_file: string; cert_file: string; key_file: string };
+}
+
+async function personOf(first: Machine, user: string, configFile: string): Promise<Person> {
+  const { cluster } = parse(await first.read(configFile)) as unknown as CtlConfig;
+  const read = async (file: string): Promise<Buffer> => Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
+  // Compilation takes most of the time of a command.
+  const env = `NODE_COMPILE_CACHE=~/.cache/node PHOTONCLOUD_CONFIG=${configFile} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
+  const ctl: Person['ctl'] = (args, input = '') => first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
+  const tryApply: Person['tryApply'] = (records, ...flags) =>
+    ctl(['apply', '-f', '-', ...flags], records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'));
+  return {
+    clusterId: cluster.cluster_id,
+    endpoints: cluster.endpoints,
+    identity: { ca: await read(cluster.ca_file), cert: await read(cluster.cert_file), key: await read(cluster.key_file) },
+    user,
+    ctl,
+    tryApply,
+    apply: async (records, ...flags) => {
+      const { code, stdout, stderr } = await tryApply(records, ...flags);
+      assert.equal(code, 0, `apply failed: ${stdout}${stderr}`);
+    },
+  };
+}

@@ -1,0 +1,31 @@
+// Puts images into the Docker of booted machines, which reach no registry.
+// For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
+import Docker from 'dockerode';
+import type { Readable } from 'node:stream';
+import { ensureImages } from '#e2e/harness/images.ts';
+import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { type Machine, onAll } from './machine.ts';
+
+/** Has all commands of busybox in /bin. By default it serves /www, with /healthz, on port 8080. */
+export const busyboxImage = 'localhost/busybox:1';
+
+/** Creates `busyboxImage` from the machine's own busybox. */
+export async function addBusyboxImage(machine: Machine): Promise<void> {
+  await machine.must(`root=$(mktemp -d); cd "$root"; chmod 755 .
+    mkdir bin www; mkdir -m 1777 tmp; echo ok >www/healthz
+    cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin
+    tar -c . | docker import --change 'CMD ["httpd","-f","-p","8080","-h","/www"]' - ${busyboxImage}
+    rm -r "$root"`);
+}
+
+/** Copies an image of e2e/harness/images.ts to the machines. This takes seconds: prefer `busyboxImage`. */
+export async function loadImage(name: string, machines: readonly Machine[]): Promise<void> {
+  const engine = await ensureDocker();
+  try {
+    await ensureImages(engine);
+    const image = new Docker({ socketPath: engine.socketPath, version: 'v1.41' }).getImage(name);
+    await onAll(machines, async (machine) => machine.must('docker load', { input: (await image.get()) as Readable }));
+  } finally {
+    await engine.stop();
+  }
+}

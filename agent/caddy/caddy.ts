@@ -115,6 +115,6 @@ export async function managedCaddy(
     args: [...first, 'run', '--config', start],
     env: { ...env, HOME: paths.caddy, XDG_DATA_HOME: storageOf(paths), XDG_CONFIG_HOME: `${paths.caddy}/config` },
     cwd: paths.caddy,
-    ...(user && { ...user, bindsLowPorts: true }),
+    ...user,
   };
 }

@@ -1,10 +1,11 @@
 // Limits CPU and memory with cgroups, version 1 or 2.
 // Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped.
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/errors.ts';
+import { inheritableDescriptors } from '#platform/system/procfs.ts';
 
 /** Of a process together with its descendants; absent: no limit. */
 export interface Limits {
@@ -20,19 +21,27 @@ const quotaUs = (millicores: number): number => Math.max(leastQuotaUs, (millicor
 
 type Layout = { version: 2; root: string } | { version: 1; cpu: string | undefined; memory: string | undefined };
 
-/**
- * Starts a program that enters groups before its first instruction. `groups`: `cgroup.procs` files. Nothing runs as another user than the
- * program: its variables also change other programs, such as LD_PRELOAD.
- */
+type Descriptor = 'ignore' | 'pipe' | number;
+
+let inherited: { descriptors: number[]; nothing: number } | undefined;
+
+/** Node.js passes on descriptors that the agent has inherited itself, and cannot close them in a child. It can replace them. */
+function withoutInherited(stdio: readonly Descriptor[]): Descriptor[] {
+  const { descriptors, nothing } = (inherited ??= { descriptors: inheritableDescriptors(), nothing: openSync('/dev/null', 'r') });
+  const length = Math.max(stdio.length - 1, ...descriptors) + 1;
+  return Array.from({ length }, (_, at) => stdio[at] ?? (descriptors.includes(at) ? nothing : 'ignore'));
+}
+
+/** Starts a program that enters groups before its first instruction. `groups`: `cgroup.procs` files. */
 export function spawnIn(
   groups: readonly string[],
   [file, ...args]: readonly [string, ...string[]],
-  { stdio, ...options }: Omit<SpawnOptions, 'stdio'> & { stdio: readonly ('ignore' | 'pipe' | number)[] },
+  { stdio, ...options }: Omit<SpawnOptions, 'stdio'> & { stdio: readonly Descriptor[] },
 ): ChildProcess {
-  if (groups.length === 0) return spawn(file, args, { ...options, stdio: [...stdio] });
+  if (groups.length === 0) return spawn(file, args, { ...options, stdio: withoutInherited(stdio) });
   const gate = stdio.length;
   const wait = `read -r _ <&${gate} || exit 126; exec "$@" ${gate}<&-`;
-  const child = spawn('/bin/sh', ['-c', wait, 'sh', file, ...args], { ...options, stdio: [...stdio, 'pipe'] });
+  const child = spawn('/bin/sh', ['-c', wait, 'sh', file, ...args], { ...options, stdio: withoutInherited([...stdio, 'pipe']) });
   if (child.pid === undefined) return child;
   const opened = child.stdio[gate] as Writable;
   opened.on('error', () => undefined);

@@ -10,21 +10,21 @@ import { tryKill } from '#platform/system/exec.ts';
 import { processesWith } from '#platform/system/procfs.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { spawnIn } from './cgroups.ts';
-import type { UserIds } from './users.ts';
 
 const mostOutput = 4096;
 const checkVariable = 'PHOTONCLOUD_CHECK';
 
-/** Resolves with the reason if the check fails. `groups`: as for `spawnIn`. */
+/** Resolves with the reason if the check fails. `launchWith`: adds a variable to all processes of the check. `groups`: as for `spawnIn`. */
 export function runCheck(
-  { command, args, env, ...rest }: Launch & Partial<UserIds>,
+  launchWith: (mark: Record<string, string>) => Launch,
   groups: readonly string[],
   timeoutMs: number,
 ): Promise<CheckFailure | undefined> {
   return new Promise((resolve) => {
     const mark = randomBytes(16).toString('hex');
+    const { command, args, ...rest } = launchWith({ [checkVariable]: mark });
     // In a session of its own: a terminal of the agent must not be its terminal.
-    const options = { ...rest, detached: true, env: { ...env, [checkVariable]: mark }, stdio: ['ignore', 'pipe', 'pipe'] as const };
+    const options = { ...rest, detached: true, stdio: ['ignore', 'pipe', 'pipe'] as const };
     const child = spawnIn(groups, [command, ...args], options) as ChildProcessByStdio<null, Readable, Readable>;
     let output = '';
     const take = (chunk: string): void => void (output += chunk.slice(0, mostOutput - output.length));

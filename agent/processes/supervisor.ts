@@ -10,21 +10,9 @@
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import {
-  accessSync,
-  closeSync,
-  constants,
-  existsSync,
-  fchownSync,
-  lstatSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-} from 'node:fs';
+import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
-import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -32,9 +20,9 @@ import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarte
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
+import { defaultPath, launchOf, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
-import { asUser } from './users.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import {
@@ -62,10 +50,9 @@ export interface ProcessStarterOptions {
 
 interface Prepared {
   intent: StateFile;
-  command: string;
+  launch: Launch;
   /** `cgroup.procs` files, for `spawnIn`. */
   groups: string[];
-  env: Record<string, string>;
 }
 
 /** The saved state of one process. Without a pid it is an intent. */
@@ -103,7 +90,6 @@ const watchMs = 1_000;
 const killTimeoutMs = 10_000;
 const forgottenGraceMs = 5_000;
 const signalled = 128;
-const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** The starter of a real machine. */
 export interface LocalStarter extends ProcessStarter {
@@ -179,7 +165,7 @@ class Starter implements LocalStarter {
     };
     const exited = new Promise<number>((resolve) => child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))));
     try {
-      await born(child, prepared.command);
+      await born(child, spec.command);
     } catch (error) {
       await end();
       throw error;
@@ -237,14 +223,14 @@ class Starter implements LocalStarter {
       const previous = await this.#read(spec.name);
       if (!previous || !this.#running(previous))
         throw new PhotonError('process_failed', `could not replace process ${spec.name}: it is not running`);
-      const { intent, command, env } = await this.#prepared(spec, {});
       const { uid: _uid, gid: _gid, ...inheriting } = spec;
       // Only root can change users: the successor of another user's process inherits that user.
       const isRoot = statSync(`/proc/${previous.pid}`).uid === 0;
-      const [file, ...args] = wrapped(isRoot ? spec : inheriting, command);
+      const prepared = await this.#prepared(isRoot ? spec : inheriting, {});
+      const intent = { ...prepared.intent, spec };
       await this.#write({ ...intent, previous: this.#withoutEnded(previous) });
       try {
-        await handOver({ command: file, args, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }) });
+        await handOver(prepared.launch);
       } catch (thrown) {
         await this.#endFamily(intent);
         await this.#write(previous);
@@ -274,18 +260,17 @@ class Starter implements LocalStarter {
   }
 
   async check(
-    { args: _args, keepExit: _keepExit, ...spec }: ProcessSpec,
-    [program = '', ...args]: readonly string[],
+    { keepExit: _keepExit, ...spec }: ProcessSpec,
+    [command = '', ...args]: readonly string[],
     timeoutMs: number,
     secretEnv: Record<string, string> = {},
   ): Promise<CheckFailure | undefined> {
     const state = await this.#peek(spec.name);
     if (!state || !this.#running(state)) return { output: 'the app does not run' };
     // With the token, the check ends with the app.
-    const env = { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv, [tokenVariable]: state.token };
-    const groups = this.#cgroups.entrances(this.#group(spec.name));
-    const [command, ...rest] = wrapped({ ...spec, args }, executable(program, env.PATH));
-    return runCheck({ command, args: rest, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }), ...userAtOnce(spec) }, groups, timeoutMs);
+    const { env, marks } = variablesOf(spec, secretEnv, state.token);
+    const launch = (mark: Variables['marks']): Launch => launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
+    return runCheck(launch, this.#cgroups.entrances(this.#group(spec.name)), timeoutMs);
   }
 
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
@@ -494,17 +479,16 @@ class Starter implements LocalStarter {
   /** Prepares everything for a start, including limits. */
   async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<Prepared> {
     const { name } = spec;
-    const env = { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv };
-    const command = executable(spec.command, env.PATH);
+    // The path in the token identifies the state directory to other programs.
+    const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
+    const launch = launchOf(spec, variablesOf(spec, secretEnv, token));
     if (spec.cwd !== undefined && !existsSync(spec.cwd)) {
       throw new PhotonError('process_failed', `the working directory of ${name} is missing`, { where: spec.cwd });
     }
     await this.#makeWay(name);
     await this.#logs.look(name);
     const groups = this.#cgroups.prepare(this.#group(name), spec);
-    // The path in the token identifies the state directory to other programs.
-    const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
-    return { intent: { name, token, spec, boot: bootId() }, command, groups, env: { ...env, [tokenVariable]: token } };
+    return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
   async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
@@ -512,11 +496,11 @@ class Starter implements LocalStarter {
     // A group left by a crash has an old count of killed processes.
     this.#cgroups.remove(this.#group(name));
     const prepared = await this.#prepared(spec, secretEnv);
-    const { command, intent } = prepared;
+    const { intent } = prepared;
     await this.#write(intent);
     try {
       const child = this.#fork(prepared);
-      const pid = await born(child, command);
+      const pid = await born(child, spec.command);
       const state = { ...intent, pid, startTime: kernelProcess(pid)?.startTime ?? '', startedAt: this.#clock.now() };
       this.#onExit(child, state);
       await this.#write(state);
@@ -593,45 +577,12 @@ class Starter implements LocalStarter {
   }
 }
 
-/** The absolute path of an executable program. */
-function executable(command: string, path: string): string {
-  const places = isAbsolute(command) ? [command] : command.includes('/') ? [] : path.split(delimiter).map((dir) => join(dir, command));
-  for (const place of places) {
-    try {
-      accessSync(place, constants.X_OK);
-      if (statSync(place).isFile()) return place;
-    } catch {
-      // Try the next place.
-    }
-  }
-  throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
-    facts: { command },
-    expected: 'an absolute path, or a name in the PATH',
-    next: isAbsolute(command) ? 'Install it, or correct run.command' : `Install it, or use its absolute path; the agent searched ${path}`,
-  });
+function variablesOf(spec: ProcessSpec, secretEnv: Record<string, string>, token: string): Variables {
+  return { env: { PATH: process.env['PATH'] ?? defaultPath, ...spec.env, ...secretEnv }, marks: { [tokenVariable]: token } };
 }
 
-/**
- * A shell that waits for the program and writes its exit code to an open file. It ignores the stop signals, which go to the whole group. If
- * it is killed too, it writes nothing.
- */
-const keepExit = 'trap : HUP INT QUIT TERM USR1 USR2; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"';
-
-/** The user of the process from its start; none if the command line changes the user, after a step that needs root. */
-function userAtOnce({ bindsLowPorts, gid, uid }: Pick<ProcessSpec, 'bindsLowPorts' | 'gid' | 'uid'>): { uid?: number; gid?: number } {
-  return bindsLowPorts ? {} : { ...(uid !== undefined && { uid }), ...(gid !== undefined && { gid }) };
-}
-
-/** The command line. */
-function wrapped(spec: ProcessSpec, command: string): [string, ...string[]] {
-  const own: [string, ...string[]] = spec.keepExit ? ['/bin/sh', '-c', keepExit, 'sh', command, ...spec.args] : [command, ...spec.args];
-  const isDropped = (spec.uid !== undefined || spec.gid !== undefined) && spec.bindsLowPorts;
-  return isDropped ? [executable('setpriv', defaultPath), ...asUser(spec), ...own] : own;
-}
-
-function fork({ command, env, groups, intent: { spec } }: Prepared, stdio: ('ignore' | 'pipe' | number)[]): ChildProcess {
-  const options = { detached: true, stdio, env, ...(spec.cwd !== undefined && { cwd: spec.cwd }), ...userAtOnce(spec) };
-  return spawnIn(groups, wrapped(spec, command), options);
+function fork({ launch: { command, args, ...options }, groups }: Prepared, stdio: ('ignore' | 'pipe' | number)[]): ChildProcess {
+  return spawnIn(groups, [command, ...args], { ...options, detached: true, stdio });
 }
 
 /** Resolves with the pid, or rejects if the start failed. */

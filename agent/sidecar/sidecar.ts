@@ -202,7 +202,7 @@ export function sidecarProcess(
     ],
     env,
     cwd: paths.meshConfig,
-    ...(sidecarUser && { uid: sidecarUser.uid, gid: sidecarUser.gid, bindsLowPorts: true }),
+    ...(sidecarUser && { uid: sidecarUser.uid, gid: sidecarUser.gid }),
     labels: { ...sidecarLabels, ...(sidecarProgram !== undefined && { program: sidecarProgram }) },
   };
 }

@@ -203,8 +203,8 @@ export interface ProcessSpec {
   cwd?: string;
   uid?: number;
   gid?: number;
-  /** May listen on ports below 1024 as this user. */
-  bindsLowPorts?: boolean;
+  /** Not trusted: it can gain no privileges. Any other process may listen on ports below 1024 as its user. */
+  isApp?: boolean;
   labels?: Record<string, string>;
   cpuMillicores?: number;
   memoryBytes?: number;

@@ -23,7 +23,7 @@ before(async () => {
   starter = createProcessStarter({ dataDir: dir, files });
   const labels = { service: 'web', instance: 'web-0' };
   const app = { name: 'app-web-0', command: process.execPath, args: ['-e', 'setInterval(() => undefined, 1000)'], cwd: join(dir, 'app') };
-  await starter.start({ ...app, env: { COLOUR: 'blue' }, labels }, { PASSWORD: 'secret' });
+  await starter.start({ ...app, env: { COLOUR: 'blue' }, labels, isApp: true }, { PASSWORD: 'secret' });
 });
 
 after(() => starter.stop('app-web-0', 'SIGKILL', 0));

@@ -28,7 +28,7 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
       next: 'Leave out --image',
     });
   const [program = '', ...args] = terminal ? await inTerminal(command, terminal) : command;
-  const { bindsLowPorts: _ports, keepExit: _exit, labels: _labels, ...spec } = app.spec;
+  const { keepExit: _exit, labels: _labels, ...spec } = app.spec;
   const env = { ...spec.env, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
   const name = `debug-${randomBytes(4).toString('hex')}`;
   const cwd = `/proc/${app.pid}/cwd`;

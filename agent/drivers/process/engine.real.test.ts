@@ -1,7 +1,9 @@
 // Needs root, to limit processes and to start them as another user.
 import assert from 'node:assert/strict';
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { text as readAll } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
@@ -18,7 +20,7 @@ test('limits and user apply from the first instruction', async (t) => {
   t.after(() => rmSync(dataDir, { recursive: true }));
   const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
   const script = 'id -u; x=$(head -c 200000000 /dev/zero | tr "\\0" a); echo "${#x}"';
-  const limits = { memoryBytes: 32 * 2 ** 20, cpuMillicores: 500, uid: 65_534, gid: 65_534 };
+  const limits = { memoryBytes: 32 * 2 ** 20, cpuMillicores: 500, uid: 65_534, gid: 65_534, isApp: true };
   await starter.start({ name: 'limited', command: '/bin/sh', args: ['-c', script], env: {}, ...limits });
   const exited = await waitFor('the limit to strike', async () =>
     (await starter.list()).find((process) => process.name === 'limited' && process.state === 'exited'),
@@ -76,7 +78,7 @@ test('a health check runs as the user of the app and within its limits', async (
   const dataDir = await ownDirectory('run', 'check');
   t.after(() => rmSync(dataDir, { recursive: true }));
   const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
-  const limits = { memoryBytes: 32 * 2 ** 20, uid: 65_534, gid: 65_534 };
+  const limits = { memoryBytes: 32 * 2 ** 20, uid: 65_534, gid: 65_534, isApp: true };
   const spec = { name: 'checked', command: '/bin/sleep', args: ['600'], env: {}, ...limits };
   const { pid } = await starter.start(spec);
   try {
@@ -103,14 +105,58 @@ test('the variables of an app with limits run no code as root', async (t) => {
   chmodSync(traces, 0o777);
   // The loader of each program with these variables writes a file, as the user of the program. LD_PRELOAD would load any code there.
   const env = { LD_DEBUG: 'files', LD_DEBUG_OUTPUT: join(traces, 'program') };
-  const spec = { name: 'traced', command: '/bin/sleep', args: ['600'], env, memoryBytes: 64 * 2 ** 20, uid: 65_534, gid: 65_534 };
+  const spec = {
+    name: 'traced',
+    command: '/bin/sleep',
+    args: ['600'],
+    env,
+    memoryBytes: 64 * 2 ** 20,
+    uid: 65_534,
+    gid: 65_534,
+    isApp: true,
+  };
   await starter.start(spec);
   try {
+    await waitFor('the app', () => readdirSync(traces).length > 0);
     assert.equal(await starter.check(spec, ['/bin/true'], patienceMs), undefined);
     const owners = readdirSync(traces).map((file) => statSync(join(traces, file)).uid);
-    assert.deepEqual(owners, [65_534, 65_534]);
+    assert.deepEqual(owners, [65_534, 65_534], 'only the app and the check, and no helper before them');
   } finally {
     await starter.stop('traced', 'SIGKILL', 0);
     await starter.remove('traced');
   }
+});
+
+test('an app, a task, a check and a shell gain nothing from a setuid program, and have no group and no open file of the agent', async (t) => {
+  const dataDir = await ownDirectory('run', 'privileges');
+  const groups = process.getgroups?.() ?? [];
+  t.after(() => {
+    process.setgroups?.(groups);
+    rmSync(dataDir, { recursive: true });
+  });
+  process.setgroups?.([4242]);
+  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const id = join(dataDir, 'id');
+  copyFileSync('/usr/bin/id', id);
+  chmodSync(id, 0o4755);
+  assert.equal(execFileSync(id, ['-u'], { uid: 65_534, encoding: 'utf8' }), '0\n', 'without the agent, the program gives root');
+  const script = `${id} -u; id -G; find /proc/$$/fd -type l ! -name 0 ! -lname /dev/null -printf '%f\\n'; echo "$COLOUR"; grep -c 'secre[t]' /proc/$PPID/cmdline`;
+  const expected = '65534\n65534\n1\n2\na secret\n0\n';
+  const spec = { command: '/bin/sh', env: {}, uid: 65_534, gid: 65_534, isApp: true, memoryBytes: 64 * 2 ** 20 };
+  const secrets = { COLOUR: 'a secret' };
+  for (const name of ['app', 'task']) {
+    const one = { ...spec, name, args: ['-c', `${script}; sleep 600`], keepExit: name === 'task' };
+    await starter.start(one, secrets);
+    try {
+      await waitFor('its output', async () => (await starter.output(name)).text.split('\n').length >= expected.split('\n').length);
+      assert.equal((await starter.output(name)).text, expected);
+      assert.equal((await starter.check(one, ['/bin/sh', '-c', script], patienceMs, secrets))?.output, expected);
+    } finally {
+      await starter.stop(name, 'SIGKILL', 0);
+      await starter.remove(name);
+    }
+  }
+  const { child, end } = await starter.attach({ ...spec, name: 'shell', args: ['-c', script], env: secrets });
+  assert.equal(await readAll(child.stdout), expected);
+  await end();
 });

@@ -1,6 +1,18 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { get } from 'node:http';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -66,16 +78,6 @@ async function appSpec(nodeId: string, instance: string): Promise<UnitSpec> {
     stopSignal: 'SIGTERM',
     sandbox: { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false },
   };
-}
-
-/** Whether children inherit a descriptor: it was opened without O_CLOEXEC. */
-function inheritable(fd: string): boolean {
-  try {
-    const flags = /^flags:\s+(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1] ?? '0';
-    return (Number.parseInt(flags, 8) & 0o2_000_000) === 0;
-  } catch {
-    return false;
-  }
 }
 
 starterConformance('on this machine', () => ({
@@ -144,13 +146,11 @@ describe('processes', () => {
   });
 
   it("survives the agent that started it, in its own session and without the agent's descriptors", async () => {
-    // Ignore descriptors that the test runner inherited and passes on to all its children.
-    const inherited = readdirSync('/proc/self/fd').filter((fd) => Number(fd) > 2 && inheritable(fd));
     const script = join(dataDir, 'agent.ts');
     const [module, kept, disk] = ['#agent/processes/supervisor.ts', '#platform/system/state-files.ts', '#platform/system/files.ts'].map(
       (file) => fileURLToPath(import.meta.resolve(file)),
     );
-    // The "agent" has a listening socket and an open file while it starts the process, and is then killed.
+    // The "agent" has a listening socket, an open file and an inherited one while it starts the process, and is then killed.
     writeFileSync(
       script,
       `import { createServer } from 'node:net'; import { openSync } from 'node:fs'; import { createProcessStarter } from ${JSON.stringify(module)};
@@ -159,9 +159,12 @@ describe('processes', () => {
          const made = await createProcessStarter({ dataDir: ${JSON.stringify(dataDir)}, files: createStateFiles(diskFiles, console, Date.now) }).start({ name: 'outlive', command: 'sleep', args: ['600'], env: { A: 'b' } });
          process.stdout.write(made.pid + ' '); setInterval(() => {}, 1000); });`,
     );
-    const agent = spawn(process.execPath, [script], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const inherited = openSync(script, 'r');
+    const gap = Array.from({ length: 40 }, () => 'ignore' as const);
+    const agent = spawn(process.execPath, [script], { stdio: ['ignore', 'pipe', 'inherit', ...gap, inherited] });
+    closeSync(inherited);
     let text = '';
-    agent.stdout.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
+    agent.stdout?.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
     const pid = Number(await waitFor('the process', () => /^(\d+) /.exec(text)?.[1]));
     agent.kill('SIGKILL');
     await new Promise((resolve) => agent.once('close', resolve));
@@ -169,8 +172,8 @@ describe('processes', () => {
     const found = (await next.list()).find((process) => process.name === 'outlive');
     assert.deepEqual([found?.pid, found?.state, found?.spec.env], [pid, 'running', { A: 'b' }]);
     assert.deepEqual(
-      readdirSync(`/proc/${pid}/fd`).filter((fd) => !inherited.includes(fd)),
-      ['0', '1', '2'],
+      readdirSync(`/proc/${pid}/fd`).filter((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`) !== '/dev/null'),
+      ['1', '2'],
     );
     assert.equal(readlinkSync(`/proc/${pid}/fd/1`), join(dataDir, 'processes', 'outlive.log'));
     const session = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ')[3];

@@ -222,6 +222,7 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
     args: [...rest, ...(spec.args ?? [])],
     env: { ...spec.env, ...(spec.publish ? { PORT: String(spec.publish.port) } : {}) },
     labels: { ...spec.labels },
+    isApp: true,
     ...(spec.once ? { keepExit: true } : {}),
     // The agent may have been started in a directory that this user can't read.
     ...(spec.user === undefined ? {} : { cwd: '/', ...(await resolveUser(spec.user)) }),

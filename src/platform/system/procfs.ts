@@ -262,6 +262,21 @@ function withDescendants(pid: number): number[] {
   return family.slice(0, limits.processes);
 }
 
+/** The descriptors of this process that its children would get. */
+export function inheritableDescriptors(): number[] {
+  const closeOnExec = 0o2_000_000;
+  const isInheritable = (descriptor: string): boolean => {
+    try {
+      const flags = /^flags:\s+(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, 'utf8'))?.[1] ?? '0';
+      return (Number.parseInt(flags, 8) & closeOnExec) === 0;
+    } catch {
+      // The descriptor of the listing itself is closed by now.
+      return false;
+    }
+  };
+  return readdirSync('/proc/self/fd').filter(isInheritable).map(Number);
+}
+
 /** The terminal that a process has open, such as /dev/pts/0; undefined if there is none. */
 export function terminalOf(pid: number): string | undefined {
   const directory = `/proc/${pid}/fd`;

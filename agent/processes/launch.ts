@@ -1,0 +1,88 @@
+// Builds the command line of a process: helpers that each take one step, then the program.
+// Guarantees for an app: its user has no supplementary groups if the agent is root, and no program gives it more privileges. Its variables
+// take effect only after the last helper: they also change other programs, such as LD_PRELOAD. They are in no argument list.
+import { accessSync, constants, statSync } from 'node:fs';
+import { delimiter, isAbsolute, join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import type { Launch, ProcessSpec } from '#platform/ports.ts';
+import { asUser } from './users.ts';
+
+export const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+/**
+ * A shell that waits for the program and writes its exit code to an open file. It ignores the stop signals, which go to the whole group. If
+ * it is killed too, it writes nothing.
+ */
+const keepExit = 'trap : HUP INT QUIT TERM USR1 USR2; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"';
+
+/** The environment of a program. */
+export interface Variables {
+  env: Record<string, string> & { PATH: string };
+  /** Variables by which the agent finds processes. The helpers have them too. */
+  marks: Record<string, string>;
+}
+
+/** How to start the program of a spec. Throws `process_failed` if a program is missing, or if this agent cannot change the user. */
+export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
+  const program = [executable(spec.command, env.PATH), ...spec.args];
+  const waiter = spec.keepExit ? ['/bin/sh', '-c', keepExit, 'sh'] : [];
+  const launch = ([command = '', ...args]: string[], variables: Launch['env']): Launch => ({
+    command,
+    args,
+    env: variables,
+    ...(spec.cwd !== undefined && { cwd: spec.cwd }),
+  });
+  if (!spec.isApp) {
+    const user = spec.uid === undefined ? [] : [helper('setpriv'), ...asUser(spec)];
+    return launch([...user, ...waiter, ...program], { ...env, ...marks });
+  }
+  const packed = Object.fromEntries(Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]));
+  const unpack = [helper('env'), '-S', ['-i', '--', ...Object.keys(packed).map((name) => `\${${name}}`)].join(' ')];
+  // `env` would read a path with this sign as a variable.
+  const exec = program[0]?.includes('=') ? [helper('setpriv'), '--no-new-privs', '--'] : [];
+  const drop = [helper('setpriv'), ...userFlags(spec), '--no-new-privs', '--'];
+  return launch([...drop, ...waiter, ...unpack, ...exec, ...program], { ...packed, ...marks });
+}
+
+/** Only root can change the user and the groups. */
+function userFlags({ name, uid, gid }: ProcessSpec): string[] {
+  const [ownUid, ownGid] = [process.getuid?.(), process.getgid?.()];
+  if (ownUid === 0) return [`--reuid=${uid ?? ownUid}`, `--regid=${gid ?? ownGid}`, '--clear-groups'];
+  if ((uid ?? ownUid) === ownUid && (gid ?? ownGid) === ownGid) return [];
+  throw new PhotonError('process_failed', `could not start ${name} as ${uid}:${gid}: the agent does not run as root`, {
+    next: 'Remove run.user, or run the agent as root',
+  });
+}
+
+function helper(name: string): string {
+  const found = placesOf(name, defaultPath).find(isExecutable);
+  if (found !== undefined) return found;
+  throw new PhotonError('process_failed', `the node has no program ${name}, which the agent needs to start processes`, {
+    next: 'Install the packages util-linux and coreutils there',
+  });
+}
+
+/** The absolute path of an executable program. */
+function executable(command: string, path: string): string {
+  const found = placesOf(command, path).find(isExecutable);
+  if (found !== undefined) return found;
+  throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
+    facts: { command },
+    expected: 'an absolute path, or a name in the PATH',
+    next: isAbsolute(command) ? 'Install it, or correct run.command' : `Install it, or use its absolute path; the agent searched ${path}`,
+  });
+}
+
+function placesOf(command: string, path: string): string[] {
+  if (isAbsolute(command)) return [command];
+  return command.includes('/') ? [] : path.split(delimiter).map((directory) => join(directory, command));
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}

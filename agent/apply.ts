@@ -82,7 +82,7 @@ function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }:
     },
     create_unit: async ({ driver, spec, service, instance }) => {
       try {
-        created.set(`${service}/${instance}`, await engine(driver).create(await interfaces.policy.admit(driver, spec)));
+        created.set(`${service}/${instance}`, await engine(driver).create(spec));
       } catch (thrown) {
         // The image was removed by another program: the next attempt pulls it again.
         if (thrown instanceof PhotonError && thrown.code === 'image_missing' && spec.image !== undefined) images.delete(spec.image);

@@ -1,17 +1,15 @@
 // The policy in the agent's configuration: its defaults, what it refuses, and how the cluster learns of it.
 import assert from 'node:assert/strict';
 import { generateKeyPairSync, sign } from 'node:crypto';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
 import type { Run } from '#model/generated.ts';
-import type { UnitSpec } from '#plan/shared/unit.ts';
 import { type AgentConfig, parseAgentConfig } from './config.ts';
 import { openPolicy } from './policy.ts';
 import { withBed } from './testing/testbed.ts';
-import { unitSpec } from './testing/unit-spec.ts';
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-policy-')));
 after(() => rmSync(directory, { recursive: true }));
@@ -25,7 +23,6 @@ function configured(policy: string): AgentConfig {
   );
 }
 
-const mounting = (source: string): UnitSpec => unitSpec({ volumes: [{ source, target: '/data', readOnly: false }] });
 const refuses =
   (rule: string, value: string) =>
   ({ code, facts }: PhotonError): boolean => {
@@ -49,20 +46,6 @@ test('a ceiling has the spelling of grants, or only a kind', () => {
   assert.equal(configured('').policy.host_access, undefined);
   for (const wrong of ['/srv', 'write:srv', 'write:', 'capability:CAP_CHOWN', 'network:host'])
     assert.throws(() => configured(`host_access = ["${wrong}"]`), { code: 'invalid_config' }, wrong);
-});
-
-test('the ceiling holds behind links', async () => {
-  const { admit } = await openPolicy(configured(`host_access = ["write:${directory}"]`));
-  symlinkSync('/etc', join(directory, 'link'));
-  await assert.rejects(admit('docker', mounting(join(directory, 'link'))), refuses('host_access', 'write:/etc'));
-  assert.deepEqual(await admit('docker', mounting('volume')), mounting('volume'));
-});
-
-test('a container gets the path behind a link, so that the link can change later', async () => {
-  const { admit } = await openPolicy(configured(''));
-  mkdirSync(join(directory, 'first'), { recursive: true });
-  symlinkSync(join(directory, 'first'), join(directory, 'current'));
-  assert.deepEqual(await admit('docker', mounting(join(directory, 'current'))), mounting(join(directory, 'first')));
 });
 
 test('with signed_by, an image needs a signature of one of these keys', async () => {

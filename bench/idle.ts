@@ -80,7 +80,7 @@ async function startOne(at: number, endpoints: string[], authority: SimulatedAut
       },
       uid: 0,
       version: 'bench',
-      policy: { rules: () => config.policy, admit: (_driver, spec) => Promise.resolve(spec), admitImage: () => Promise.resolve() },
+      policy: { rules: () => config.policy, admitImage: () => Promise.resolve() },
       signer: authority.signer(host, ports.life, config.node.node_id),
       environment: {},
     },

@@ -1,35 +1,45 @@
 // Reads node-local files with secrets, and refuses files that users other than the owner can read.
-import { readFile, stat } from 'node:fs/promises';
+// Guarantees: reads the file that it has checked.
+import { createReadStream } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
 import { PhotonError } from '#model/errors.ts';
+import { type Ceiling, type OpenPath, withHostPath } from './host-paths.ts';
 
 const othersMayRead = 0o077;
+/** Linux passes no larger environment to a program. */
+const mostBytes = 2_097_152;
 
-/** Refuses a missing file, a file that is not regular, and a file with permissions for group or others. */
-export async function checkPrivateFile(path: string, field: string): Promise<void> {
-  let found;
-  try {
-    found = await stat(path);
-  } catch (error) {
-    throw new PhotonError('process_failed', `${field} can't be read: ${(error as Error).message}`, {
-      where: path,
-      next: 'Put the file on this node, with mode 0600',
-      cause: error,
-    });
-  }
-  if (!found.isFile()) throw new PhotonError('process_failed', `${field} is not a regular file`, { where: path });
-  if ((found.mode & othersMayRead) === 0) return;
-  throw new PhotonError('process_failed', `${field} has mode 0${(found.mode & 0o777).toString(8)}`, {
-    where: path,
+/** Refuses a file that is not regular, and a file with permissions for group or others. */
+export function checkPrivate({ real, stats }: OpenPath, field: string): void {
+  if (!stats.isFile()) throw new PhotonError('process_failed', `${field} is not a regular file`, { where: real });
+  if ((stats.mode & othersMayRead) === 0) return;
+  throw new PhotonError('process_failed', `${field} has mode 0${(stats.mode & 0o777).toString(8)}`, {
+    where: real,
     expected: 'mode 0600, so that only its owner can read it',
-    next: `chmod 600 ${path}`,
+    next: `chmod 600 ${real}`,
   });
 }
 
-/** Reads KEY=VALUE lines; skips empty lines and lines that begin with #. Values are used unchanged, with their quotes. */
-export async function readEnvFile(path: string): Promise<Record<string, string>> {
-  await checkPrivateFile(path, 'env_file');
+/** For a secret file that the app opens itself. Throws as `withHostPath` and `checkPrivate` do. */
+export function checkSecretFile(path: string, ceiling: Ceiling): Promise<void> {
+  const field = 'secret_files';
+  return withHostPath({ kind: 'read', path, field }, ceiling, (found) => Promise.resolve(checkPrivate(found, field)));
+}
+
+/**
+ * Reads KEY=VALUE lines; skips empty lines and lines that begin with #. Values are used unchanged, with their quotes. Throws as `withHostPath`
+ * and `checkPrivate` do.
+ */
+export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Record<string, string>> {
+  const bytes = await withHostPath({ kind: 'read', path, field: 'env_file' }, ceiling, (found) => {
+    checkPrivate(found, 'env_file');
+    return buffer(createReadStream(found.held, { end: mostBytes })).catch((cause: NodeJS.ErrnoException) => {
+      throw new PhotonError('process_failed', `env_file can't be read: ${cause.code}`, { where: path, cause });
+    });
+  });
+  if (bytes.length > mostBytes) throw new PhotonError('process_failed', 'env_file is larger than 2 MiB', { where: path });
   const env: Record<string, string> = {};
-  const lines = (await readFile(path, 'utf8')).split('\n');
+  const lines = bytes.toString().split('\n');
   for (const [at, raw] of lines.entries()) {
     const line = raw.endsWith('\r') ? raw.slice(0, -1) : raw;
     if (line.trim() === '' || line.trimStart().startsWith('#')) continue;

@@ -259,7 +259,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
 
   describe(`driver ${name}`, () => {
     const { schedulesChecks } = abilitiesOf({ driver: name });
-    const policy = { rules: () => ({}), admit: () => assert.fail('not for apps'), admitImage: () => Promise.resolve() };
+    const policy = { rules: () => ({}), admitImage: () => Promise.resolve() };
     const script = (text: string): string[] => [...make().shell, '-c', text];
     /** Starts an app that prints two lines, and is busy until the test ends. */
     const run = async (t: TestContext, instance: string, change: Partial<UnitSpec> = {}) => {

@@ -156,7 +156,6 @@ export class Bed {
         version: 'test',
         policy: {
           rules: () => config.policy,
-          admit: (_driver, spec) => Promise.resolve(spec),
           admitImage: (digest) => this.admitImage(digest),
         },
         signer: this.authority.signer(this.host, ports.life, nodeId),

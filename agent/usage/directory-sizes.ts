@@ -4,6 +4,7 @@
 import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import PQueue from 'p-queue';
+import { withHostPath } from '#agent/drivers/host-paths.ts';
 import { isOutdated } from '#plan/volumes/report.ts';
 import type { Clock } from '#platform/ports.ts';
 import { followTool } from '#platform/system/exec.ts';
@@ -62,10 +63,13 @@ export class DirectorySizes {
 
 /** Space on the disk, without other file systems below the directory; undefined if it can't be read. */
 async function measureDirectory(path: string): Promise<number | undefined> {
-  await access(path, constants.R_OK | constants.X_OK);
   const printed: string[] = [];
-  const command = ['-c', '3', 'nice', '-n', '19', 'du', '-Hskx', '--', path];
-  await followTool('ionice', command, AbortSignal.timeout(longestMs), async (lines) => void printed.push(...lines));
+  await withHostPath({ kind: 'read', path, field: 'volumes' }, undefined, async ({ held }) => {
+    await access(held, constants.R_OK | constants.X_OK);
+    // -H follows only the link to the open directory.
+    const command = ['-c', '3', 'nice', '-n', '19', 'du', '-Hskx', '--', held];
+    await followTool('ionice', command, AbortSignal.timeout(longestMs), async (lines) => void printed.push(...lines));
+  });
   const [, size] = /^(\d+)\s/.exec(printed[0] ?? '') ?? [];
   return size === undefined ? undefined : Number(size) * kibibyte;
 }

@@ -156,7 +156,7 @@ export class World {
         facts: { machineId: node.machineId, bootId: host.bootId, hostname: node.id, cpuMillicores: 4000, memoryBytes: 2 ** 32 },
         uid: 0,
         version: 'sim',
-        policy: { rules: () => config.policy, admit: (_driver, spec) => Promise.resolve(spec), admitImage: () => Promise.resolve() },
+        policy: { rules: () => config.policy, admitImage: () => Promise.resolve() },
         signer: this.authority.signer(host, life, node.id),
         environment: {},
       },

@@ -47,7 +47,7 @@ let anna: ClientIdentity;
 
 /** As an agent that has just started. */
 function containers(): DebugContainers {
-  const policy = { rules: () => rules, admit: () => assert.fail('not for apps'), admitImage: () => Promise.resolve() };
+  const policy = { rules: () => rules, admitImage: () => Promise.resolve() };
   return new DebugContainers({ ...ports, clock, nodeId: 'node-1', socketPath: handle.agentSocketPath, image: benchImage, engine, policy });
 }
 

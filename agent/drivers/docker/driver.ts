@@ -19,6 +19,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     networkPool: docker.network_pool,
     networkPrefix: docker.network_prefix,
     filesDirectory: pathsOf(config.data_dir).files,
+    ceiling: config.policy.host_access,
   });
   const logs = new DockerLogs(common);
   const stats = new DockerStats(docker.socket);

@@ -21,7 +21,8 @@ import { withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
-import { checkPrivateFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { StartQueue } from './start-queue.ts';
 import { DockerVolumes } from './volumes.ts';
@@ -39,6 +40,7 @@ export interface DockerOptions {
   networkPrefix: number;
   /** For the content of `run.files`. */
   filesDirectory: string;
+  ceiling?: Ceiling;
   /** Timeout of queries; default 15 s. Changes such as create and start get eight times as long. */
   timeoutMs?: number;
   /** Directory of the Docker configuration with the registry logins; default: that of the current user. */
@@ -215,8 +217,8 @@ class DockerEngine implements ContainerEngine {
       throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
-    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
-    for (const file of spec.secretFiles) await checkPrivateFile(file.source, 'secret_files');
+    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
+    for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
     const { files = [] } = spec.container ?? {};
     if (files.length === 0) return this.#create(spec, secretEnv);
     if (!canReadPrivateFiles(await this.#asked()))

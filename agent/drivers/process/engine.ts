@@ -10,7 +10,8 @@ import { nextStep } from '#model/reasons/advice.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import type { Engine, ObservedProcess, Output, ProcessSpec, ProcessStarter, Unit, UnitLabels, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
-import { checkPrivateFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 
@@ -22,6 +23,7 @@ export interface ProcessEngineOptions {
   dataDir: string;
   starter: ProcessStarter;
   files: StateFiles;
+  ceiling?: Ceiling;
   /** Default: binds the port. Fails with `port_taken`. */
   checkPort?: (publish: { addr: string; port: number }) => Promise<void>;
 }
@@ -91,8 +93,8 @@ class ProcessEngine implements Engine {
           where: this.#file(instance),
         });
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkPortFree)(port);
-      const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
-      for (const file of spec.secretFiles) await checkPrivateFile(file.source, 'secret_files');
+      const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
+      for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
       await this.#starter.start(await processSpec(spec), secretEnv);
       this.#errors.delete(instance);
     } catch (error) {
@@ -126,7 +128,7 @@ class ProcessEngine implements Engine {
     const spec = await this.#files.readAs(this.#file(instance), parseUnit);
     if (!spec)
       throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', { where: this.#file(instance) });
-    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile) : {};
+    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
     return this.#starter.check(await processSpec(spec), command, timeoutMs, secretEnv);
   }
 

@@ -62,3 +62,8 @@ export function normalizePath(path: string): string {
   }
   return `/${parts.join('/')}`;
 }
+
+/** Whether a path is a directory or below it. Both are normalized. */
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
+}

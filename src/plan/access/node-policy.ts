@@ -7,7 +7,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
-import { hostAccessOf, normalizePath, parseAccess } from './host-access.ts';
+import { hostAccessOf, isWithin, normalizePath, parseAccess } from './host-access.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -75,10 +75,6 @@ function covers(entry: string, access: string): boolean {
   if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
   if (allowed.value === '') return true;
   return pathKinds.includes(allowed.kind) ? isWithin(needed.value, normalizePath(allowed.value)) : allowed.value === needed.value;
-}
-
-function isWithin(path: string, directory: string): boolean {
-  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }
 
 /** A digest without a repository is the id of an image that the node already has. */

@@ -60,7 +60,7 @@ export class Applier {
     const desired = new Set(actions.map(nameOf));
     for (const name of this.#backoffs.keys()) if (!desired.has(name)) this.#backoffs.delete(name);
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
-    const outcomes = await this.#commit(due, fence);
+    const outcomes = await commitActions(this.#ports, due, fence);
     const applied: Applied = { done: [], conflicts: 0, failed: 0, fenced: false };
     for (const action of due) {
       const outcome = outcomes.get(action);
@@ -72,20 +72,6 @@ export class Applier {
         'applied a plan with many actions: only failures are listed',
       );
     return applied;
-  }
-
-  async #commit(actions: readonly ClusterAction[], fence: Guard): Promise<Map<ClusterAction, Outcome>> {
-    const { audit, store } = this.#ports;
-    const outcomes = new Map<ClusterAction, Outcome>();
-    const plain = actions.filter(({ acts }) => !audit || !acts);
-    const audited = actions.map(async (action) => {
-      const { writes, guards = [] } = groupOf(action);
-      if (audit && action.acts) outcomes.set(action, await audit.commit({ writes, guards: [...guards, fence] }, action.acts));
-    });
-    const written = await commit(store, plain.map(groupOf), { fence: [fence] });
-    await Promise.all(audited);
-    for (const [at, outcome] of written.entries()) if (plain[at]) outcomes.set(plain[at], outcome);
-    return outcomes;
   }
 
   #take(action: ClusterAction, outcome: Outcome, applied: Applied, named: boolean): void {
@@ -109,6 +95,24 @@ export class Applier {
       log.error({ ...fields, err: outcome.error }, 'an action failed and will be retried');
     }
   }
+}
+
+/** Writes the actions, each with its audit records if it has any. Returns an outcome for each. */
+export async function commitActions(
+  { audit, store }: Pick<ApplyPorts, 'audit' | 'store'>,
+  actions: readonly ClusterAction[],
+  fence: Guard,
+): Promise<Map<ClusterAction, Outcome>> {
+  const outcomes = new Map<ClusterAction, Outcome>();
+  const plain = actions.filter(({ acts }) => !audit || !acts);
+  const audited = actions.map(async (action) => {
+    const { writes, guards = [] } = groupOf(action);
+    if (audit && action.acts) outcomes.set(action, await audit.commit({ writes, guards: [...guards, fence] }, action.acts));
+  });
+  const written = await commit(store, plain.map(groupOf), { fence: [fence] });
+  await Promise.all(audited);
+  for (const [at, outcome] of written.entries()) if (plain[at]) outcomes.set(plain[at], outcome);
+  return outcomes;
 }
 
 function nameOf(action: ClusterAction): string {

@@ -28,6 +28,7 @@ import type { Outcome } from '#store/commit.ts';
 import { campaign, type Election, type Leadership } from '#store/election.ts';
 import { createEventRecorder, type EventOutcome, type EventRecorder } from '#store/events.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
+import { AddressChecks, type NodeNetwork } from './address-checks.ts';
 import { Applier } from './apply.ts';
 import { copyReports, type CopyPorts } from './copy-reports.ts';
 import { startCompaction } from './maintenance/compaction.ts';
@@ -45,7 +46,9 @@ export interface ControllerPorts {
   files: Files;
   /** Without them, every node chooses the image for a tag itself. */
   registries?: Registries;
-  /** Records revoked certificates and the reasons. */
+  /** Without it, no address that needs a connection is verified. */
+  network?: NodeNetwork;
+  /** Records revoked certificates and moved nodes. */
   audit?: AuditChain;
 }
 
@@ -161,6 +164,15 @@ class ClusterController implements Controller {
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {
       ...ports,
+      audit: ports.audit,
+      addresses: new AddressChecks({
+        ...ports,
+        onResult: (nodeId) => {
+          this.#view.noteReporters([nodeId]);
+          this.#runner.mark('addresses');
+        },
+      }),
+      events: this.#events,
       view: this.#view,
       current: (key) => this.#mirror.get(key),
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),

@@ -17,6 +17,10 @@ import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { startChainWitness } from '#store/audit/chain-witness.ts';
+import { reachAgent } from '#api/agent-client.ts';
+import { findAgent } from '#api/clients/find-agent.ts';
+import type { NodeNetwork } from './address-checks.ts';
+import { addressesOf } from './api/tls-listener.ts';
 import { type Api, type ApiOptions, type ApiOutcome, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from './config.ts';
 import { type Controller, createController } from './controller.ts';
@@ -63,8 +67,14 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
   const api = authorities && (await startApi(settings, { store, log, audit, authorities, endpoints, neededImages }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
+  const network: NodeNetwork = {
+    storeEndpoints: () => [...endpoints(), ...(settings.api?.store_endpoints ?? [])],
+    ownAddresses: addressesOf,
+    reachAgent: async (nodeId, address) =>
+      reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
+  };
   const controller = await createController(
-    { store, clock: systemClock, random: systemRandom, log, files: diskFiles, registries: new RegistryClient(), audit },
+    { store, clock: systemClock, random: systemRandom, log, files: diskFiles, registries: new RegistryClient(), network, audit },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,

@@ -12,6 +12,7 @@ async function startAt(bed: Bed, node: Partial<AgentConfig['node']> = {}): Promi
   await bed.cluster('node-1');
   await bed.put(keyOf(cluster, 'node', 'node-1'), { ...(await bed.node()), ip: previous, app_addr: previous });
   bed.host.address = previous;
+  bed.apiPort = 9102;
   bed.run('node-1', { node: { ...configOf('node-1').node, ...node } });
   await bed.clock.advance(60_000);
   assert.deepEqual((await bed.node()).conditions, undefined);

@@ -77,6 +77,8 @@ export class Bed {
   readonly runs: Run[] = [];
   /** User of agents that start later. */
   uid = 1000;
+  /** Port of the API of agents that start later. */
+  apiPort: number | undefined;
   /** Machine id of agents that start later. */
   machineId = 'machine';
   /** The disk with Docker's images. */
@@ -104,7 +106,10 @@ export class Bed {
     const controller = this.store.client('controller');
     const tables = emptyTables(cluster);
     const copy = async (): Promise<void> => {
-      const actions = planReports(tables, tables.reports.keys());
+      const facts = { nowMs: this.clock.now(), storeEndpoints: [], ownAddresses: [], connections: new Map() };
+      const { connect } = planReports(tables, tables.reports.keys(), facts);
+      for (const [id, address] of connect) facts.connections.set(id, { ...address, isThere: address.host === this.host.address });
+      const { actions } = planReports(tables, tables.reports.keys(), facts);
       const groups = actions.map(({ writes }) => ({
         writes: writes.map(({ key, record, expect }) => (record ? { key, value: encodeRecord(record), expect } : { key, expect })),
       }));
@@ -152,6 +157,7 @@ export class Bed {
         random: this.random,
         log: log(ports.life),
         facts: { machineId: this.machineId, bootId: this.host.bootId, hostname: 'host', cpuMillicores: 4000, memoryBytes: 2 ** 32 },
+        ...(this.apiPort !== undefined && { apiPort: this.apiPort }),
         uid: this.uid,
         version: 'test',
         policy: {

@@ -4,7 +4,7 @@
 // list, and are identified by their key.
 import { timingSafeEqual } from 'node:crypto';
 import type { Guard, KeyValue } from '#platform/ports.ts';
-import { senderOf } from '#model/address.ts';
+import { isLoopback, normalizedIp, senderOf } from '#model/address.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -24,6 +24,7 @@ import {
   isCertified,
   checkJoin,
   checkMachine,
+  mayStateAddress,
   nodeIdOf,
   nodeOfMachine,
   type ClaimedNode,
@@ -84,10 +85,17 @@ export class Joining {
   }
 
   /**
-   * Admits a machine, or lets it wait. `remote`: the caller's address. Throws WrongToken; `api_denied` if it may not join; `identity_taken`
+   * Admits a machine, or lets it wait. `from`: the caller's address. `isStoreLocal`: the store is on loopback only.
+   * Throws WrongToken; `api_denied` if it may not join; `identity_taken`
    * if another node id would work; `certificate_invalid`, `too_large` or `invalid_argument` for the request; store_*.
    */
-  async join(request: JoinRequest, remote: string): Promise<JoinOutcome> {
+  async join(request: JoinRequest, from: string, isStoreLocal: boolean): Promise<JoinOutcome> {
+    const remote = normalizedIp(from.replace(/%.*/, '')) ?? '::';
+    const ip = normalizedIp(request.ip ?? remote) ?? '';
+    if (!mayStateAddress(ip, isStoreLocal && isLoopback(remote)))
+      throw new PhotonError('invalid_argument', `other machines cannot reach this one at ${ip}`, {
+        next: "Set --ip to the machine's address in the network of the cluster",
+      });
     const csr = readCsr(request.csr_pem);
     const facts: JoinFacts = {
       request,
@@ -95,7 +103,7 @@ export class Joining {
       keySha256: sha256Hex(publicKeyInfo(csr.publicKey)),
       requestSha256: sha256Hex(readPem(request.csr_pem, 'CERTIFICATE REQUEST')[0] ?? ''),
       remote,
-      ip: request.ip ?? remote,
+      ip,
     };
     return this.#mutex.take(request.token ?? request.machine_id, () => this.#retryJoin(facts));
   }
@@ -226,7 +234,11 @@ export class Joining {
     const guards: Guard[] = existing.alive ? [] : [{ key: keys.liveness, modRevision: 0 }];
     const writes = [
       record.used(verdict.used),
-      ...nodeWrites(clusterId, node.kv, nodeOfMachine(nodeId, { ...request, ip: facts.ip }, record.admission, 'provisioning')),
+      ...nodeWrites(
+        clusterId,
+        node.kv,
+        nodeOfMachine(nodeId, { ...request, ip: facts.ip, remote_ip: facts.remote }, record.admission, 'provisioning'),
+      ),
       ...this.#signing.recordsOf(identity, { nodeId }, signed.leaf, certificate.kv),
       ...revoked,
     ];

@@ -264,12 +264,17 @@ class Handler {
   }
 
   async #join(request: IncomingMessage, log: Log): Promise<Answer> {
-    const { joining, authorities, onOutcome } = this.#options;
+    const { joining, authorities, endpoints, onOutcome } = this.#options;
     // Read the whole body first, so that the response time reveals nothing, and a client that still writes can read the response.
     const asked = readJoinRequest(await readBody(request));
     const remote = remoteOf(request);
-    this.#checkReach(remote);
-    const outcome = await queued(this.#joins, () => joining.join(asked, remote));
+    const isStoreLocal = endpoints().every((endpoint) => isLocalHost(new URL(endpoint).hostname));
+    // A machine elsewhere that got a store at 127.0.0.1 would join and never appear.
+    if (isStoreLocal && !isLocalHost(remote))
+      throw new PhotonError('invalid_config', 'this controller knows only local addresses of the store', {
+        next: "Set store_endpoints in the controller's [api]",
+      });
+    const outcome = await queued(this.#joins, () => joining.join(asked, remote, isStoreLocal));
     if ('waitingKeySha256' in outcome) {
       onOutcome?.('waiting');
       return { status: 202, body: { retry_after_s: waitingRetryS, key_sha256: outcome.waitingKeySha256 } };
@@ -388,15 +393,6 @@ class Handler {
     const environment = known.environment();
     if (environment === undefined) throw new PhotonError('store_unreachable', 'the record of the cluster is not known yet');
     return { cluster_id: clusterId, environment, endpoints: [...endpoints()], controllers: known.controllers() };
-  }
-
-  /** A machine elsewhere that got a store at 127.0.0.1 would join and never appear. */
-  #checkReach(remote: string): void {
-    const local = this.#options.endpoints().every((endpoint) => isLocalHost(new URL(endpoint).hostname));
-    if (!local || isLocalHost(remote)) return;
-    throw new PhotonError('invalid_config', 'this controller knows only local addresses of the store', {
-      next: "Set store_endpoints in the controller's [api]",
-    });
   }
 
   #refusal(thrown: unknown, { requestId, remote, log }: { requestId: string; remote: string; log: Log }): Answer {

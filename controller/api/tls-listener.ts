@@ -106,7 +106,8 @@ function ownNames(host: string): string[] {
   return ['localhost', hostname().toLowerCase(), ...addressesOf()];
 }
 
-function addressesOf(): string[] {
+/** The addresses of this machine, without link-local ones of IPv6. */
+export function addressesOf(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((of) => of ?? []);
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
 }

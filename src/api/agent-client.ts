@@ -71,6 +71,14 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z0-9-]{1,100}$/.test(value);
 }
 
+/** Resolves if the server has the key of one of the node's certificates. Sends no request. Throws `api_unreachable`. */
+export async function reachAgent(server: AgentServer): Promise<void> {
+  const socket = await openSocket(server, undefined, new AbortController().signal).catch((error: unknown) => {
+    throw unreachable(server, addressOf(server), error);
+  });
+  socket.destroySoon();
+}
+
 /** The response to a request with these headers, whatever its status. Throws `api_unreachable`. */
 export async function requestUpgrade(request: AgentRequest, headers: OutgoingHttpHeaders): Promise<OpenResponse> {
   const { method, own, path, server, signal, answerMs: limitMs = answerMs } = request;
@@ -168,14 +176,14 @@ function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undef
 
 function openSocket(
   { certificates, host, port }: AgentServer,
-  own: { certPem: string; keyPem: string },
+  own: AgentRequest['own'] | undefined,
   signal: AbortSignal,
   limitMs = answerMs,
 ): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     // The fingerprint identifies the server.
     const trust = 'rootPem' in certificates ? { ca: certificates.rootPem } : { rejectUnauthorized: false };
-    const options = { host, port, cert: own.certPem, key: own.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
+    const options = { host, port, cert: own?.certPem, key: own?.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
     const socket = connect(options, () => {
       inTime();
       const [leaf] = presentedLeaf(socket);

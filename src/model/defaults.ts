@@ -338,3 +338,6 @@ export function scheduleOf(service: Pick<t.Service, 'schedule'>): ResolvedSchedu
     }
   );
 }
+
+/** `docker.network_pool` of an agent without this setting. */
+export const defaultNetworkPool = '10.210.0.0/16';

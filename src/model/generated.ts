@@ -1579,7 +1579,7 @@ export interface NodeReport {
   hostname?: string;
   capacity?: Resources1;
   /**
-   * The machine has another address than the node's record, and its configuration allows the change (`node.follow_address`).
+   * The machine has another address than the node's record, and its configuration allows the change (`node.follow_address`). The controller verifies the address before it changes the record.
    */
   moved?: {
     /**
@@ -1760,6 +1760,10 @@ export interface Node {
    * State that the operator wants.
    */
   intent?: 'active' | 'cordoned' | 'draining';
+  /**
+   * An IPv4 or IPv6 address, without port or zone.
+   */
+  joined_from?: string;
   /**
    * An IPv4 or IPv6 address, without port or zone.
    */

@@ -144,6 +144,11 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   address_gone: ({ edit }) =>
     `give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
+  address_refused: ({ edit }, { cause }) => {
+    const byHand = `if you know the machine's address, enter it as ip and remove any joined_from: ${edit}`;
+    const isUnreached = cause === 'not_there' || cause === 'no_api';
+    return isUnreached ? `let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}` : byHand;
+  },
   driver_off:
     "set enabled = true for the driver in the agent's configuration and restart the agent, or keep the service off the node with placement",
   policy_refused: (_, { rule }) => {

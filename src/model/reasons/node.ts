@@ -1,6 +1,19 @@
 // Reasons that are about a node: why it takes no work, or can't do it.
 import { row } from './row.ts';
 
+const addressRefusals = {
+  not_unicast: 'it is a loopback, link-local, multicast or reserved address',
+  service_range: 'it is in service_range',
+  container_range: 'it is in a network of containers',
+  other_node: 'another node has it',
+  server: 'a controller or the store has it',
+  no_api: 'its agent serves no API, at which the controller could verify it',
+  not_there: "its agent's API does not answer there",
+};
+
+/** Why a node does not get the address that it states. */
+export type AddressRefusal = keyof typeof addressRefusals;
+
 export const nodeReasons = {
   // Its agent and its engines.
   engine_unreachable: row({ problem: 'text', driver: 'text?', advice: 'text?' }, ({ problem }) => problem),
@@ -17,6 +30,10 @@ export const nodeReasons = {
     ({ address, current }) =>
       `this machine no longer has its address ${address}; ${current === undefined ? 'it has none that peers can reach' : `it has ${current}`}`,
   ),
+  address_refused: row({ address: 'text', cause: 'text' }, ({ address, cause }) => {
+    const text = Object.hasOwn(addressRefusals, cause) ? addressRefusals[cause as AddressRefusal] : cause;
+    return `the controller refuses the address ${address} that the node states: ${text}`;
+  }),
   liveness_absent: row({ node: 'text' }, ({ node }) => `the agent of node ${node} lost its lease`),
   ahead: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s ahead of the controller's`),
   behind: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s behind the controller's`),

@@ -34,6 +34,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     last_heartbeat: 'agent',
     machine_id: 'agent',
     intent: 'kept',
+    joined_from: 'operator',
     app_addr: 'operator',
     port_range: 'operator',
     capacity: 'kept',

@@ -22,6 +22,10 @@ type Row = { none: string } | ((done: Done) => EventNote[]);
 
 const rows: Record<ClusterActionKind, Row> = {
   report_copy: { none: 'the agent writes the events of its reports' },
+  node_move: ({ action, tables }) => {
+    const { node_id: id, ip: to } = action.writes[0]?.record as Node;
+    return subjectNotes(tables, action.key, explain('address_changed', { from: tables.nodes.get(id)?.record.ip ?? '', to }), action.reason);
+  },
   report_delete: { none: 'bookkeeping: the deletion of its subject has an event' },
   cluster_uid: ({ tables, action }) => [{ kind: 'cluster', id: tables.clusterId, ...explain('uid_given'), cause: action.reason }],
   ca_step: { none: 'the change of the record has its own event, like a change by an operator' },

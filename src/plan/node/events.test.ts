@@ -203,11 +203,9 @@ test('the agent reports when its own conditions begin and end, but not those of 
   const node = (...types: string[]): Pick<NodeReport, 'conditions'> => ({
     conditions: types.map((type) => ({ type, reason: type, message: `${type} is so`, since: '2026-12-01T00:00:00Z' })),
   });
-  const reasons = (...[before, after]: Pick<NodeReport, 'conditions' | 'moved'>[]): string[] =>
+  const reasons = (...[before, after]: Pick<NodeReport, 'conditions'>[]): string[] =>
     valid(eventsOfNode('n', before ?? {}, after ?? {})).map(({ reason }) => reason);
   assert.deepEqual(reasons(node(), node('engine_unreachable', 'node_lost')), ['engine_unreachable']);
   assert.deepEqual(reasons(node('engine_unreachable', 'draining'), node('disk_full')), ['disk_full', 'engine_unreachable_over']);
   assert.deepEqual(reasons(node('disk_full'), node('disk_full')), []);
-  const moved = { moved: { from: '10.0.0.1', to: '10.0.0.7' } };
-  assert.deepEqual([reasons({}, moved), reasons(moved, moved)], [['address_changed'], []]);
 });

@@ -8,7 +8,6 @@ import { explain, type Explained, explainReason, reasonOfFailure, readReason, re
 import { timestamp } from '#model/time.ts';
 import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/shared/event.ts';
-import { sameJson } from '#model/json.ts';
 import { lastOutputLine } from './health/last-output.ts';
 import { hookProblem } from './health/pre-stop.ts';
 import { agentConditions } from './report.ts';
@@ -173,19 +172,16 @@ export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance
 
 const own: ReadonlySet<string> = new Set(agentConditions);
 
-type Reported = Pick<NodeReport, 'conditions' | 'moved'>;
+type Reported = Pick<NodeReport, 'conditions'>;
 
 /** Events of a node whose agent has reported something new. */
 export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
   // A failed certificate request has its own event; see `eventsOfOutcome`.
-  const conditions = conditionEvents(
+  return conditionEvents(
     subject,
     before.conditions ?? [],
     after.conditions ?? [],
     (type) => own.has(type) && type !== 'certificate_failed',
   );
-  const { moved } = after;
-  if (!moved || sameJson(moved, before.moved)) return conditions;
-  return [{ ...subject, ...explain('address_changed', { from: moved.from, to: moved.to }) }, ...conditions];
 }

@@ -12,6 +12,7 @@ import {
   type Candidate,
   checkJoin,
   isEntryReserved,
+  mayStateAddress,
   nodeIdOf,
   type ClaimedNode,
 } from './node-admission.ts';
@@ -110,6 +111,12 @@ test('the approval of an operator admits one machine, once, within a day', () =>
   ];
   for (const [machine, minutes, kept] of places)
     assert.equal(isEntryReserved(machine, now + minutes * minute), kept, `${machine.decision} after ${minutes} minutes`);
+});
+
+test('a machine states a loopback address only in a cluster on one machine, and no other special address anywhere', () => {
+  const allowed = (isLocal: boolean): string[] =>
+    ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1', '0.0.0.0', '169.254.0.1', '224.0.0.1'].filter((ip) => mayStateAddress(ip, isLocal));
+  assert.deepEqual([allowed(false), allowed(true)], [['10.0.0.7'], ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1']]);
 });
 
 test('a node id derived from any host name is valid', () => {

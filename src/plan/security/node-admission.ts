@@ -1,6 +1,7 @@
 // Decides whether a machine may join as a node, from its token or approval, the records of the node and the request. Pure.
 // Guarantees: a running node with a valid certificate keeps its id; a declared or previously joined node passes its id on only if an
 // operator allows it; a machine whose node was deleted can't join with its old token; no request works twice.
+import { addressKindOf, isLoopback } from '#model/address.ts';
 import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 
@@ -75,16 +76,25 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
   return heardMs < announceIntervalMs ? { action: 'wait' } : { action: 'list', isKnown: true };
 }
 
-/** The Node record of a machine that joins. */
+/**
+ * Whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a cluster on one machine:
+ * `isLocal` if the caller and the store are on loopback.
+ */
+export function mayStateAddress(ip: string, isLocal: boolean): boolean {
+  return addressKindOf(ip) === 'unicast' || (isLocal && isLoopback(ip));
+}
+
+/** The Node record of a machine that joins. Its address is not verified yet. */
 export function nodeOfMachine(
   nodeId: string,
-  { hostname, ip, machine_id, capacity }: Pick<WaitingMachine, 'hostname' | 'ip' | 'machine_id' | 'capacity'>,
+  { hostname, ip, remote_ip, machine_id, capacity }: Pick<WaitingMachine, 'hostname' | 'ip' | 'remote_ip' | 'machine_id' | 'capacity'>,
   { roles, labels }: Pick<Admission, 'roles' | 'labels'>,
   state: 'pending' | 'provisioning',
 ): Node {
   return {
     node_id: nodeId,
     ip,
+    ...(remote_ip !== undefined && !isLoopback(ip) && { joined_from: remote_ip }),
     hostname,
     machine_id,
     state,

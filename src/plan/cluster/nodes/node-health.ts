@@ -156,14 +156,16 @@ export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
 const closing: ReadonlyMap<string, string> = new Map([
   ['disk_full', 'has a full disk'],
   ['address_gone', 'lost its address'],
+  ['address_refused', 'states an address that the controller refuses'],
 ]);
 
 /** Why a living node takes no new instances, but keeps its present ones. */
 function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
-  const { conditions = [] } = entry?.record ?? {};
+  const { conditions = [], joined_from: caller } = entry?.record ?? {};
   const silent = silentEngines(conditions);
   if (driver === undefined ? silent.length > 0 : silent.includes(driver)) return 'has an engine that does not answer';
-  return conditions.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
+  const closed = conditions.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
+  return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
 }
 
 /** Why a node takes no new instances. */

@@ -19,12 +19,9 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   return sameJson(next, record) ? record : next;
 }
 
-/** Whether another node has this address, or runs on this machine. */
-export type IsTaken = (field: 'ip' | 'machine_id', value: string) => boolean;
-
-/** The record with the report; the same object if nothing changes. */
-export function withNodeReport(record: Node, report: NodeReport, isTaken: IsTaken): Node {
-  const { api_port, capacity, conditions = [], drivers, hostname, ingress_revision, machine_id, moved, policy, trusted_cas } = report;
+/** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
+export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean): Node {
+  const { api_port, capacity, conditions = [], drivers, hostname, ingress_revision, machine_id, policy, trusted_cas } = report;
   const {
     api_port: _port,
     drivers: _drivers,
@@ -34,7 +31,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: IsTake
     conditions: existing = [],
     ...rest
   } = record;
-  const isOwn = (type: string): boolean => !controllerConditions.has(type);
+  const isOwn = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
   const merged = mergeConditions(
     existing,
     conditions.filter(({ type }) => isOwn(type)),
@@ -53,10 +50,6 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: IsTake
     ...(merged.length > 0 && { conditions: merged }),
   };
   // After a reinstallation the machine has a new id. With the id of another node, it could block that node's ports.
-  if (machine_id !== undefined && machine_id !== next.machine_id && !isTaken('machine_id', machine_id)) next.machine_id = machine_id;
-  if (moved?.from === record.ip && !isTaken('ip', moved.to)) {
-    next.ip = moved.to;
-    if (record.app_addr === moved.from) next.app_addr = moved.to;
-  }
+  if (machine_id !== undefined && machine_id !== next.machine_id && !isTaken(machine_id)) next.machine_id = machine_id;
   return sameJson(next, record) ? record : next;
 }

@@ -127,11 +127,11 @@ describe('the report of a node', () => {
     const last_heartbeat = timestamp(cluster.nowMs);
     const first = { node_id: 'a', ip: '10.0.0.1', app_addr: '10.0.0.1', machine_id: 'm', hostname: 'h', capacity, last_heartbeat };
     assert.deepEqual(cluster.node('a'), { ...first, ...own, conditions: [full] });
-    confirm(cluster, { machine_id: 'other', hostname: 'other', capacity: {}, moved: { from: '10.0.0.1', to: '10.0.0.2' } });
+    confirm(cluster, { machine_id: 'other', hostname: 'other', capacity: {} });
     cluster.copyReports();
     assert.deepEqual(cluster.node('a'), first);
-    confirm(cluster, { machine_id: 'new', moved: { from: '10.0.0.1', to: '10.0.0.7' } });
-    cluster.copyReports();
+    confirm(cluster, { machine_id: 'new', api_port: 9102, moved: { from: '10.0.0.1', to: '10.0.0.7' } });
+    cluster.copyReports({ connections: new Map([['a', { host: '10.0.0.7', port: 9102, isThere: true }]]) });
     const { app_addr, ip, machine_id } = cluster.node('a') ?? {};
     assert.deepEqual([app_addr, ip, machine_id], ['10.0.0.7', '10.0.0.7', 'new']);
   });

@@ -3,17 +3,26 @@
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
 import type { Entry } from '#model/entry.ts';
 import type { Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/cluster/state/snapshot.ts';
-import { type IsTaken, withInstanceReport, withNodeReport } from './copy.ts';
+import { type AddressFacts, type AddressVerdict, type AgentAddress, checkAddress, withAddress } from './address.ts';
+import { withInstanceReport, withNodeReport } from './copy.ts';
 
 /** Pause between two copies of a heartbeat alone: the lease shows whether the agent is alive. */
 const heartbeatEveryMs = 300_000;
 
-/** The actions for the reports of these nodes. */
-export function planReports(tables: ClusterTables, nodeIds: Iterable<string>): ClusterAction[] {
+export interface ReportsPlan {
+  actions: ClusterAction[];
+  /** Node id → where the controller must connect, to verify the address that the node states. */
+  connect: Map<string, AgentAddress>;
+}
+
+/** The plan for the reports of these nodes. */
+export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, facts: AddressFacts): ReportsPlan {
+  const connect = new Map<string, AgentAddress>();
   const actions: ClusterAction[] = [];
   for (const id of nodeIds) {
     const reports = tables.reports.get(id);
@@ -22,10 +31,12 @@ export function planReports(tables: ClusterTables, nodeIds: Iterable<string>): C
     const node = tables.nodes.get(id);
     const confirmed = confirmedReport(tables, id, reports);
     if (!node || !confirmed) continue;
-    actions.push(...copyNode(tables, node, confirmed));
+    const verdict = checkAddress(tables, node.record, confirmed, facts);
+    if (verdict?.connect) connect.set(id, verdict.connect);
+    actions.push(...copyNode(tables, node, confirmed, { verdict, nowMs: facts.nowMs }));
     for (const place of reports.instances.values()) actions.push(...copyInstance(tables, id, place, confirmed));
   }
-  return actions;
+  return { actions, connect };
 }
 
 /** The node's own report, if its agent wrote it after its session began. */
@@ -34,10 +45,21 @@ function confirmedReport({ liveness }: ClusterTables, nodeId: string, { node }: 
   return session && node && node.modRevision > session.modRevision ? node.record : undefined;
 }
 
-function copyNode(tables: ClusterTables, { key, modRevision, record }: Entry<Node>, report: NodeReport): ClusterAction[] {
-  const isTaken: IsTaken = (field, value) => [...tables.nodes.values()].some((other) => other.record[field] === value);
-  const next = withHeartbeat(record, withNodeReport(record, report, isTaken), report.last_heartbeat);
-  return next === record ? [] : [copied(key, next, modRevision)];
+function copyNode(
+  tables: ClusterTables,
+  { key, modRevision, record }: Entry<Node>,
+  report: NodeReport,
+  { verdict, nowMs }: { verdict: AddressVerdict | undefined; nowMs: number },
+): ClusterAction[] {
+  const isTaken = (machineId: string): boolean => [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
+  const after = withAddress(withNodeReport(record, report, isTaken), verdict, nowMs);
+  const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
+  if (next === record) return [];
+  const copy = copied(key, next, modRevision);
+  if (next.ip === record.ip) return [copy];
+  const subject = `node/${record.node_id}`;
+  const act = { actor: 'controller', action: 'node_moved', subject, result: 'done', reason: `from ${record.ip} to ${next.ip}` } as const;
+  return [{ ...copy, kind: 'node_move', reason: 'its agent answers at the new address', acts: [act] }];
 }
 
 function copyInstance(tables: ClusterTables, nodeId: string, place: InstanceReportPlace, node: NodeReport): ClusterAction[] {

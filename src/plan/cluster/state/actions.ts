@@ -6,6 +6,7 @@ import type { Action } from '#plan/shared/plan.ts';
 /** Every kind of action, with a description for the operator. A plan has its actions in this order. */
 export const clusterActionKinds = {
   report_copy: 'copy what an agent reports into the record of its node or instance',
+  node_move: 'give a node the new address that its agent reports',
   report_delete: 'delete a report about something that no longer exists',
   cluster_uid: 'give the cluster its uid',
   ca_step: 'continue the rotation of the CA',

@@ -11,6 +11,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/cluster/cluster.ts';
 import { PlanCache } from '#plan/cluster/plan-cache.ts';
+import type { AddressFacts } from '#plan/cluster/reports/address.ts';
 import { planReports } from '#plan/cluster/reports/reports.ts';
 import { LastKnownRecords } from '#plan/cluster/state/last-known.ts';
 import {
@@ -225,8 +226,9 @@ export class ModelCluster {
   }
 
   /** Copies the agents' reports, like the controller before each plan. */
-  copyReports(): ClusterAction[] {
-    return planReports(this.tables, this.tables.reports.keys()).filter((action) => this.apply(action));
+  copyReports(known: Partial<AddressFacts> = {}): ClusterAction[] {
+    const facts = { nowMs: this.nowMs, storeEndpoints: [], ownAddresses: [], connections: new Map(), ...known };
+    return planReports(this.tables, this.tables.reports.keys(), facts).actions.filter((action) => this.apply(action));
   }
 
   /** Plans, applies and runs the agents until nothing is left to do; returns the number of rounds. */

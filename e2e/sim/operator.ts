@@ -129,6 +129,7 @@ export class Operator {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));
     }
+    await this.#write(keyOf(clusterId, 'grant', 'legacy'), JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }));
     for (const service of initial) await this.put(service);
     for (const job of initialJobs) await this.putJob(job);
     const { host, appAddr } = this.#world.node(legacyNode);

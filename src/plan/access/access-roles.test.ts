@@ -73,8 +73,8 @@ describe('access rights in the store', () => {
 
   test('a written record needs the role with the fewest rights that suffice', () => {
     const needs = (...kinds: Parameters<typeof keyOf>[1][]) => roleToWrite(kinds.map((kind) => keyOf('prod', kind, ...idFields(kind))));
-    for (const kind of ['service', 'instance', 'job-run', 'policy'] as const) assert.equal(needs(kind), 'deployer');
-    for (const kind of ['node', 'cluster', 'ca', 'join-token', 'revoked-certificate', 'volume'] as const)
+    for (const kind of ['service', 'job-run', 'policy'] as const) assert.equal(needs(kind), 'deployer');
+    for (const kind of ['grant', 'instance', 'node', 'cluster', 'ca', 'join-token', 'revoked-certificate', 'volume'] as const)
       assert.equal(needs('service', kind), 'operator');
     assert.equal(roleToWrite(['elsewhere']), 'admin');
   });

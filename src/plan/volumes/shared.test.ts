@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import type { Node, Service } from '#model/generated.ts';
+import { hostAccessOf } from '#plan/access/host-access.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
 type Mounts = NonNullable<NonNullable<Service['run']>['volumes']>;
@@ -25,7 +26,11 @@ function clusterOf(...services: Service[]): ModelCluster {
 }
 
 function apply(cluster: ModelCluster, ...services: Service[]): void {
-  for (const service of services) cluster.put('service', service);
+  for (const service of services) {
+    const access = hostAccessOf(service.run ?? {});
+    if (access.length > 0) cluster.grant(service.name, ...access);
+    cluster.put('service', service);
+  }
   cluster.settle();
 }
 

@@ -447,7 +447,7 @@ test('a lost node shows when it counts as failed, and what follows', () => {
 
 test('an instance on a lost node has one forecast, that of the planner', () => {
   for (const [more, fate] of [
-    [{ run: { image: 'app:1', volumes: [{ source: '/data', target: '/data' }] } }, /stays there with its volume$/],
+    [{ run: { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] } }, /stays there with its volume$/],
     [{ disconnect: { replace_after_s: 600 } }, /is replaced once the node has been lost for 600 s/],
     [{ placement: { constraints: ['zone==c'] } }, /is replaced once another node fits; none does now$/],
     [{}, /is replaced on another node$/],
@@ -499,7 +499,7 @@ test('under a new leader a missing node has no deadline until it counts as lost'
 });
 
 test('a failed node and the instances bound to it are explained', () => {
-  const cluster = serving(3, { run: { image: 'app:1', volumes: [{ source: '/data', target: '/data' }] } });
+  const cluster = serving(3, { run: { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] } });
   cluster.die('node-2');
   cluster.settle();
   cluster.pass(31);
@@ -665,7 +665,7 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
 });
 
 test('advised commands name their record', () => {
-  const cluster = serving(1, { run: { image: 'app:1', volumes: [{ source: '/data', target: '/data' }] } });
+  const cluster = serving(1, { run: { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] } });
   const [instance] = cluster.instances('web');
   assert.ok(instance);
   const { instance_id: id, node_id: node } = instance;

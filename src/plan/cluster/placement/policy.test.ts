@@ -9,6 +9,7 @@ const run: Run = { image: 'web:1', volumes: [{ source: '/etc/ssl', target: '/ssl
 
 function nodes(policies: Record<string, NodePolicy | undefined>): ModelCluster {
   const cluster = new ModelCluster();
+  cluster.grant('web', 'read:/etc/ssl');
   for (const [id, policy] of Object.entries(policies)) cluster.addNode(id, policy ? { policy } : {});
   cluster.settle();
   return cluster;

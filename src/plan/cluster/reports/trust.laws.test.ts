@@ -95,6 +95,7 @@ function begin(): ModelCluster {
   cluster.addNode(evil, { labels: { zone: 'y' }, state: 'active' });
   cluster.asleep.add(evil);
   for (const name of ['db', 'web', own]) apply(cluster, name, 'app:1', 2);
+  cluster.grant('legacy', 'loopback:7000');
   cluster.put('service', { name: 'legacy', ports: { http: 8080 }, protocol: 'http' });
   cluster.put('instance', { instance_id: 'l', service: 'legacy', node_id: 'a', ip: '10.0.0.1', port: 7000, state: 'starting' });
   const job: Partial<Service> = { kind: 'job', placement: { constraints: ['zone==x'] } };

@@ -89,6 +89,11 @@ export class ModelCluster {
     this.putText(this.key(kind, ...own), encodeRecord(record));
   }
 
+  /** Grants a service this access, for all its revisions. */
+  grant(service: string, ...access: string[]): void {
+    this.put('grant', { service, access, later_revisions: true });
+  }
+
   putText(key: string, value: string): void {
     this.revision++;
     this.#write(key, value);

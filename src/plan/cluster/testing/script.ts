@@ -73,6 +73,9 @@ class ScriptRun {
       case 'service':
         cluster.put('service', withoutNulls(serviceOf(first, fields)));
         return [];
+      case 'grant':
+        cluster.grant(first, ...args.slice(1));
+        return [];
       case 'job-run':
         cluster.put(
           'job-run',

@@ -134,7 +134,8 @@ test('a stopped container with the file of another data directory is replaced; a
   const kinds = (change: Partial<Unit>, run: Run = {}): string[] => {
     const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];
     const engines = { docker: { known: true, value: [unit('a', change)] }, process: undefined } as const;
-    return stepsOf(node({ text: current, change: { assignments, engines } })).map(({ kind }) => kind);
+    const grants = [{ service: 'web', access: ['write:/own'], later_revisions: true }];
+    return stepsOf(node({ text: current, change: { assignments, engines, grants } })).map(({ kind }) => kind);
   };
   assert.deepEqual(kinds({ resolvConf: '/old/resolv.conf' }), []);
   assert.deepEqual(kinds({ resolvConf: '/old/resolv.conf', state: 'exited' }), ['remove_unit']);

@@ -20,6 +20,7 @@ import { nodeCertificates } from '#agent/identity/node-certificate.ts';
 import type { Life } from './simulated/gate.ts';
 import { SimulatedHost } from './simulated/host.ts';
 import { SimulatedAuthority } from './simulated/signer.ts';
+import { workloadOfAssignment } from '#plan/access/grants.ts';
 
 export interface Run {
   agent: Agent;
@@ -236,7 +237,7 @@ export class Bed {
     return this.read(keyOf(cluster, 'instance', service, id));
   }
 
-  /** Writes assignment and instance, like the controller. */
+  /** Writes assignment and instance, like the controller, and the grant that they need. */
   async assign(id: string, change: Partial<Assignment> = {}, nodeId = 'node-1'): Promise<Assignment> {
     const record = assignmentOf(id, change, nodeId);
     const { service } = record;
@@ -254,6 +255,8 @@ export class Bed {
       [keyOf(cluster, 'assignment', nodeId, service, id), record],
       [keyOf(cluster, 'instance', service, id), instance],
     ];
+    const { access } = workloadOfAssignment(record);
+    if (access.length > 0) pairs.push([keyOf(cluster, 'grant', service), { service, access, later_revisions: true }]);
     await this.hand.transact(
       [],
       pairs.map(([key, value]) => ({ type: 'put', key, value: JSON.stringify(value) })),

@@ -83,7 +83,7 @@ export const rollOut = (cluster: Cluster, ...records: Manifest[]): Promise<void>
 
 async function applyWith(cluster: Cluster, flags: readonly string[], records: readonly Manifest[]): Promise<void> {
   const text = records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n');
-  const out = await cluster.ctl(['apply', '-f', '-', ...flags], text);
+  const out = await cluster.ctl(['apply', '-f', '-', '--allow-host-access', ...flags], text);
   assert.equal(out.code, 0, `apply failed: ${out.stdout}${out.stderr}`);
 }
 

@@ -21,7 +21,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.image run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.shm_bytes run.ulimits.name
-      run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target`,
+      run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
+      run.sandbox.cap_drop`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata stack aliases replicas restart after drain_s resources.cpu_millicores resources.memory_bytes
       placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { Assignment, Grant } from '#model/generated.ts';
 import { workloadOfAssignment } from '#plan/access/grants.ts';
 import type { Unit } from '#plan/shared/unit.ts';
+import { localInstancesOf } from './local-instances.ts';
 import { type DesiredState, desiredStateAfter } from './memory.ts';
 import { planNode } from './node.ts';
 import { assignment, nodeState, unit } from './testing/fixtures.ts';
@@ -47,6 +48,7 @@ test('an unreadable grant keeps its last valid version, and a deleted one does n
 
 test('an agent serves an instance that is registered at a loopback port only with a grant for that port', () => {
   const { run: _run, ...registered } = assignment('web-0', { managed: false, app: { addr: '127.0.0.1', port: 80, container_port: 80 } });
-  assert.deepEqual(read(undefined, registered, { service: 'web', access: ['loopback:80'] }).assignments, [registered]);
-  assert.deepEqual(read(undefined, registered, { service: 'web', access: ['loopback:81'] }).assignments, []);
+  const appWith = (access: string): unknown =>
+    localInstancesOf(nodeState({ assignments: [registered], grants: [{ service: 'web', access: [access] }] }))[0]?.assignment.app;
+  assert.deepEqual([appWith('loopback:80'), appWith('loopback:81')], [registered.app, undefined]);
 });

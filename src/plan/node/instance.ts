@@ -7,7 +7,6 @@ import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
-import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';
@@ -150,8 +149,6 @@ function stepsTowardsRunning(at: Position): Steps {
   const taken = takenControl(snapshot, work.assignment);
   // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
   if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
-  const ungranted = unit?.state === 'running' ? undefined : whyUngranted(snapshot, work.assignment);
-  if (ungranted) return blocked(ungranted);
   if (!unit) return stepsTowardsUnit(at);
   const { revision } = work.assignment;
   if (
@@ -188,16 +185,6 @@ function stepsTowardsRunning(at: Position): Steps {
       return { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
     }
   }
-}
-
-/** The controller has checked this too, but the grant may have ended since, also while no controller runs. */
-function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  const workload = workloadOfAssignment(assignment);
-  const gap = runGap(
-    grants.find(({ service }) => service === assignment.service),
-    workload,
-  );
-  return gap && grantMissing(assignment.service, workload, gap);
 }
 
 /** A previous sidecar may keep its ports for a moment. */

@@ -2,6 +2,7 @@
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
@@ -61,11 +62,22 @@ function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assig
   };
 }
 
+/** The controller has checked this too, but the grant may have ended since, also while no controller runs. */
+function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  const workload = workloadOfAssignment(assignment);
+  const gap = runGap(
+    grants.find(({ service }) => service === assignment.service),
+    workload,
+  );
+  return gap && grantMissing(assignment.service, workload, gap);
+}
+
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
   const refused = assignmentRefusal(snapshot.policy, assignment);
-  if (!refused) return { assignment };
+  const refusal = refused ? reasonOf('policy_refused', refused) : whyUngranted(snapshot, assignment);
+  if (!refusal) return { assignment };
   const { app: _app, ...unreached } = assignment;
-  return { assignment: assignment.managed ? assignment : unreached, refusal: reasonOf('policy_refused', refused) };
+  return { assignment: assignment.managed ? assignment : unreached, refusal };
 }
 
 /** Everything that is assigned to this node or still exists here, in a stable order. */

@@ -6,7 +6,6 @@ import { isEnding, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { Assignment, DriverName, Grant, IngressTable } from '#model/generated.ts';
 import { driverOf } from '#model/drivers.ts';
 import { sameJson } from '#model/json.ts';
-import { runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';
@@ -47,19 +46,10 @@ export interface DesiredRecords {
 }
 
 /** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
-export function desiredStateAfter(
-  before: DesiredState | undefined,
-  records: DesiredRecords,
-  drivers: ReadonlySet<DriverName>,
-): DesiredState {
-  const grantOf = (service: string): Grant | undefined => {
-    const grant = records.grants.get(service);
-    return grant === 'broken' ? before?.grants?.find((one) => one.service === service) : grant;
-  };
-  const grants = [...records.grants.keys()].sort().flatMap((service) => grantOf(service) ?? []);
-  // A registered instance has no start to refuse: without its grant, it gets no sidecar and no probe.
-  const assignments = records.assignments.filter((one) => one.managed || !runGap(grantOf(one.service), workloadOfAssignment(one)));
-  const seen = { ...records, assignments };
+export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<DriverName>): DesiredState {
+  const grants = [...seen.grants].flatMap(([service, grant]) =>
+    grant === 'broken' ? (before?.grants?.find((one) => one.service === service) ?? []) : grant,
+  );
   const now = new Set(seen.assignments.map(instanceName));
   const leaving = new Map<string, Assignment>();
   for (const assignment of [...(before?.leaving ?? []), ...(before?.assignments ?? [])]) {

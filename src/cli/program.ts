@@ -30,6 +30,7 @@ import { addDoctorCommand } from './commands/doctor/index.ts';
 import { addEditCommand } from './commands/edit.ts';
 import { addEventsCommand } from './commands/events.ts';
 import { addGetCommand } from './commands/get.ts';
+import { addGrantCommands } from './commands/grant.ts';
 import { addInitCommand } from './commands/init.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
@@ -197,6 +198,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addEditCommand(program, action, host.env);
   addApplyCommands(program, action, host.stdin);
   addRolloutCommands(program, action);
+  addGrantCommands(program, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeCommands(program, action, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));

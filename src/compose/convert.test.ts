@@ -83,6 +83,11 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['cap_drop: [ALL]\ncap_add: [CAP_NET_RAW]', { sandbox: { cap_drop: ['ALL'], cap_add: ['NET_RAW'] } }],
   ['cap_drop: [MKNOD]\nsecurity_opt: ["no-new-privileges:true"]', { sandbox: { cap_drop: ['MKNOD'], no_new_privileges: true } }],
   ['devices: ["/dev/a:/dev/b", /dev/c]', { devices: [{ source: '/dev/a', target: '/dev/b' }, { source: '/dev/c' }] }],
+  ['privileged: true\npid: host', { privileged: true, pid: 'host' }],
+  ['privileged: false', {}],
+  ['network_mode: host\nports: ["80:80", "53:53/udp"]', { network: 'host' }],
+  ['volumes: ["/var/run/docker.sock:/s"]', { volumes: [{ source: '/var/run/docker.sock', target: '/s' }] }],
+  ['volumes: ["/etc/localtime:/t:ro"]', { volumes: [{ source: '/etc/localtime', target: '/t', read_only: true }] }],
   ['gpus: all', { gpus: ['all'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], count: 2 }] } } }', { gpus: ['0', '1'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: ["3"] }] } } }', { gpus: ['3'] }],
@@ -94,7 +99,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
       volumes: [
         { source: 'app_data', target: '/a' },
         { source: 'other', target: '/b', read_only: true },
-        { source: 'outside', target: '/c' },
+        { source: 'outside', target: '/c', external: true },
       ],
     },
   ],
@@ -185,9 +190,10 @@ for (const [keys, run, others] of rules) {
 }
 
 const findings: readonly [keys: string, expected: RegExp][] = [
-  ['privileged: true', /^compose.yaml:5: web: privileged is refused: name what the app needs/],
-  ['network_mode: host', /network_mode is refused/],
-  ['pid: host', /pid is refused/],
+  ['runtime: other', /^compose.yaml:5: web: runtime is refused: the engine of the machine decides/],
+  ['network_mode: "service:db"', /network_mode is refused/],
+  ['pid: "service:db"', /pid is refused/],
+  ['network_mode: host\nports: ["8080:80"]', /the published port of 80 is ignored: on the machine's network/],
   ['cpu_shares: 5', /^compose.yaml:5: web: cpu_shares is ignored: set cpus$/],
   [
     'enviroment: [A=b]',
@@ -211,8 +217,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['cap_drop: [CHOWNN]', /cap_drop\[0\] is refused/],
   ['security_opt: ["label=disable"]', /label=disable is ignored/],
   ['devices: ["/dev/a:/dev/a:r"]', /r of \/dev\/a is ignored/],
-  ['volumes: ["/var/run/docker.sock:/s"]', /machines refuse it by default/],
-  ['volumes: ["/etc/localtime:/etc/localtime:ro"]', /is ignored: .*TZ/],
+  ['volumes: ["/etc/localtime:/etc/localtime"]', /it becomes read-only, so that it needs no grant/],
   ['volumes: ["./new:/s"]', /create the directory/],
   ['volumes: ["./app.conf:/s"]', /can only read it/],
   ['volumes: [/cache]', /the volume at \/cache is ignored/],

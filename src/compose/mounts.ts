@@ -1,5 +1,6 @@
 // Volumes, configs, secrets and tmpfs of compose files.
 import type { Run } from '#model/generated.ts';
+import { harmlessFiles } from '#plan/access/host-access.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';
 import { bytesOf, type Piece, type Rule, type Scope } from './scope.ts';
@@ -53,36 +54,38 @@ function volumeOf(item: Part, scope: Scope): Run {
     return { tmpfs: [{ path: target, ...(size && { size_bytes: bytesOf(size, 'volumes.tmpfs.size', scope) }) }] };
   }
   if (type !== 'volume') scope.report('refused', item, 'volumes', `mounts of the type ${type} are not supported`);
-  else if (source !== '') return { volumes: [{ source: volumeName(source, item, scope), target, ...access, ...placeOf(source, scope) }] };
+  else if (source !== '') return { volumes: [{ ...namedVolume(source, item, scope), target, ...access }] };
   else
     scope.report('ignored', item, `the volume at ${target}`, 'it has no name, so its data ends with the container; name it to keep them');
   return {};
 }
 
-/** The same name as with Docker Compose, so that a machine keeps the data that it has. */
-function volumeName(name: string, item: Part, { project, report }: Scope): string {
+/** The same name as with Docker Compose. */
+function namedVolume(name: string, item: Part, { project, report }: Scope): { source: string; external?: true; local?: false } {
   const volume = fieldsOf(project.model).get('volumes');
   const found = fieldsOf(volume).get(name);
   if (!found) report('refused', item, `the volume ${name}`, 'it is not in the top-level volumes');
   const keys = fieldsOf(found);
   const own = textOf(keys.get('name')) || textOf(fieldsOf(keys.get('external')).get('name'));
   const isExternal = isOn(keys.get('external')) || fieldsOf(keys.get('external')).size > 0;
-  return own || (isExternal ? name : `${project.name}_${name}`);
-}
-
-/** All machines see the data of a network file system. */
-function placeOf(name: string, { project }: Scope): { local?: false } {
-  const options = fieldsOf(fieldsOf(fieldsOf(fieldsOf(project.model).get('volumes')).get(name)).get('driver_opts'));
-  return /^(nfs4?|cifs)$/.test(textOf(options.get('type'))) ? { local: false } : {};
+  const options = fieldsOf(keys.get('driver_opts'));
+  // The cluster creates only plain volumes: the operator creates the others.
+  const isPlain = options.size === 0 && ['', 'local'].includes(textOf(keys.get('driver')));
+  return {
+    source: own || (isExternal ? name : `${project.name}_${name}`),
+    ...((isExternal || !isPlain) && { external: true }),
+    // All machines see the data of a network file system.
+    ...(/^(nfs4?|cifs)$/.test(textOf(options.get('type'))) && { local: false }),
+  };
 }
 
 /** A file beside the compose file becomes part of the record, so that each machine has it. */
 function bindOf(item: Part, { isReadOnly, source, target }: Mount, scope: Scope): Run {
   const { files } = scope.project;
   const path = files.resolve(item.source.directory, source);
-  if (/^\/etc\/(localtime|timezone)$/.test(path)) {
-    scope.report('ignored', item, `the mount of ${path}`, 'machines protect /etc; set the time zone with TZ in environment');
-    return {};
+  if (harmlessFiles.includes(path)) {
+    if (!isReadOnly) scope.report('note', item, `the mount of ${path}`, 'it becomes read-only, so that it needs no grant');
+    return { volumes: [{ source: path, target, read_only: true }] };
   }
   const found = files.read(path);
   const isBeside = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
@@ -90,9 +93,8 @@ function bindOf(item: Part, { isReadOnly, source, target }: Mount, scope: Scope)
     if (!isReadOnly) scope.report('note', item, `the file ${source}`, 'it becomes part of the record, and the container can only read it');
     return { files: [{ path: target, content: found.text, ...(found.isExecutable && { mode: '0555' }) }] };
   }
-  if (/^\/(etc|root)(\/|$)|\/docker\.sock$/.test(path))
-    scope.report('note', item, `the mount of ${path}`, 'machines refuse it by default; see protected_paths in docs/settings.md');
-  else if (!found) scope.report('note', item, `the mount of ${path}`, 'create the directory on the machine before the app starts');
+  if (!found && !path.endsWith('.sock'))
+    scope.report('note', item, `the mount of ${path}`, 'create the directory on the machine before the app starts');
   return { volumes: [{ source: path, target, ...(isReadOnly && { read_only: true }) }] };
 }
 

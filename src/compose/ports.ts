@@ -97,11 +97,14 @@ export function withPorts({ exposed: ofImage, record, texts }: PortFacts, scope:
   const [port, ...others] = new Set([mentioned, checked, ofImage].find((ports) => ports.length > 0));
   for (const { isCut, part, target, protocol } of published) {
     if (isCut) scope.report('ignored', part, `the range ${textOf(part)}`, 'only its first port counts');
-    if (protocol !== 'tcp')
+    if (protocol !== 'tcp' && record.run?.network !== 'host')
       scope.report(tcp.length > 0 ? 'ignored' : 'refused', part, `the port ${target}/${protocol}`, 'only TCP reaches services');
   }
   if (port === undefined) return record;
-  const hosts = hostPortsOf(tcp, scope);
+  const isOnHost = record.run?.network === 'host';
+  for (const { part, target } of isOnHost ? tcp.filter((one) => one.host !== one.target) : [])
+    scope.report('ignored', part, `the published port of ${target}`, "on the machine's network, the app listens at its own port");
+  const hosts = hostPortsOf(isOnHost ? [] : tcp, scope);
   const protocolOf = (one: number): 'http' | 'tcp' =>
     tcp.some(({ app, target }) => target === one && app.startsWith('http') && app !== 'https') ? 'http' : 'tcp';
   const { extra_ports: given = [], name, ports: _ports, protocol: _protocol, ...rest } = record;

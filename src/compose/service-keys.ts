@@ -153,8 +153,15 @@ const networks: Rule = (part, { project, report, service }) => {
 };
 
 const networkMode: Rule = (part, { report }) => {
+  if (textOf(part) === 'host') return { run: { network: 'host' } };
   if (!['bridge', 'default'].includes(textOf(part)))
-    report('refused', part, 'network_mode', 'each service has its own network; leave it out, and publish ports');
+    report('refused', part, 'network_mode', "a service has its own network, or with host the machine's; leave it out, and publish ports");
+  return {};
+};
+
+const pid: Rule = (part, { report }) => {
+  if (textOf(part) === 'host') return { run: { pid: 'host' } };
+  if (textOf(part) !== '') report('refused', part, 'pid', "an app sees its own processes, or with host the machine's");
   return {};
 };
 
@@ -223,6 +230,8 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     restart,
     networks,
     network_mode: networkMode,
+    pid,
+    privileged: (part) => (isOn(part) ? { run: { privileged: true } } : {}),
     container_name: containerName,
     scale: replicas,
     cpus,

@@ -3,7 +3,6 @@ import type { Effect } from './file/findings.ts';
 
 const own = 'the agent sets it';
 const engine = 'the engine of the machine decides';
-const shares = 'sharing is not as in Docker';
 
 export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: string]> = new Map(
   Object.entries({
@@ -39,11 +38,9 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     models: ['refused', 'there is no model runner'],
     oom_kill_disable: ['ignored', engine],
     oom_score_adj: ['ignored', engine],
-    pid: ['refused', `${shares}: an app sees only its own processes`],
     platform: ['ignored', 'machines pull the image for their own platform'],
     post_start: ['refused', 'nothing runs after the start; call it in the command'],
     pre_stop: ['ignored', 'the app gets its stop signal at once'],
-    privileged: ['refused', 'name what the app needs in cap_add and devices'],
     provider: ['refused', 'there are no providers'],
     pull_policy: ['ignored', 'a tag is resolved once for each revision; photoncloud-ctl rollout restart resolves it again'],
     pull_refresh_after: ['ignored', 'photoncloud-ctl rollout restart resolves a tag again'],
@@ -54,6 +51,6 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     use_api_socket: ['refused', 'mount the socket of the engine as a volume'],
     userns_mode: ['ignored', engine],
     uts: ['ignored', own],
-    volumes_from: ['refused', `${shares}: name the volumes in both services`],
+    volumes_from: ['refused', 'sharing is not as in Docker: name the volumes in both services'],
   } satisfies Record<string, [Effect, string]>),
 );

@@ -24,7 +24,8 @@ export interface EventSubject {
 
 /** The subject of a record's events; undefined if its kind has no events. */
 export function subjectOfRecord(clusterId: string, kind: Kind, ids: readonly string[]): EventSubject | undefined {
-  const found = eventKinds.find((one) => one === kind);
+  // A grant has the events of its service.
+  const found = eventKinds.find((one) => one === (kind === 'grant' ? 'service' : kind));
   return found && { kind: found, id: found === 'cluster' ? clusterId : eventId(found, ids) };
 }
 

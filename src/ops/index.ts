@@ -7,6 +7,9 @@ export { readForEdit, writeEdit } from './apply/edit.ts';
 export { deleteRecords } from './records/delete.ts';
 export { releaseVolumes } from './records/release-volumes.ts';
 
+// Grants
+export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
+
 // Reading records
 export { followEvents, listEvents } from './events.ts';
 export { describeRecords } from './records/describe.ts';

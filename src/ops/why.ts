@@ -41,7 +41,7 @@ function subjectOf(tables: ClusterTables, text: string): WhySubject {
   // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
   const kind = first === 'job' ? (rest.length === 1 ? 'service' : 'job-run') : kindOf(first);
   if (kind === 'instance') return instanceSubject(tables, rest, text);
-  if (kind === 'service' || kind === 'service-status' || kind === 'node' || kind === 'liveness') {
+  if (kind === 'service' || kind === 'service-status' || kind === 'grant' || kind === 'node' || kind === 'liveness') {
     if (rest.length !== 1) throw unclear(text);
     return { kind: kind === 'node' || kind === 'liveness' ? 'node' : 'service', ids: rest };
   }

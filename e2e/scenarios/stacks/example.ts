@@ -58,7 +58,7 @@ export async function deploy({ cluster, engine }: Scene, stack: string, ...more:
   const services = JSON.parse(converted.stdout) as Service[];
   for (const { source } of services.flatMap(({ run }) => run?.volumes ?? []))
     if (source.startsWith(directory)) mkdirSync(source, { recursive: true });
-  const deployed = await cluster.ctl(['stack', 'deploy', stack, '--wait=900s', ...options]);
+  const deployed = await cluster.ctl(['stack', 'deploy', stack, '--allow-host-access', '--wait=900s', ...options]);
   assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
   return services;
 }

@@ -112,11 +112,11 @@ test('compose convert prints documents for apply, and its findings to stderr', a
   assert.match(printed.out, /^kind: Service\nname: web\nports:\n {2}tcp: 8080\nprotocol: tcp\n/);
   assert.doesNotMatch(printed.out, /mod_revision|protocol: tcp[^]*protocol: tcp/);
 
-  writeFileSync(file, 'services:\n  web: { image: web, privileged: true }\n');
+  writeFileSync(file, 'services:\n  web: { image: web, runtime: other }\n');
   const refused = run();
   assert.equal(await refused.ended, 2);
   assert.equal(refused.printed.out, '');
-  assert.match(refused.printed.err, /compose.yaml:2: web: privileged is refused/);
+  assert.match(refused.printed.err, /compose.yaml:2: web: runtime is refused/);
   const missing = runHere(['compose', 'convert', '-f', join(directory, 'none.yaml')], { env: {} });
   assert.equal(await missing.ended, 2);
   assert.match(missing.printed.err, /none.yaml:1: .* is refused: the file does not exist/);

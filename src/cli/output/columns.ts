@@ -40,6 +40,17 @@ interface Column<R> {
   cell: (record: R, view: View, ids: readonly string[], lease: string) => string | Cell;
 }
 
+/** Also the first columns of `grant list`. */
+export const grantColumns: { name: string; cell: (record: t.Grant, view: Pick<View, 'nowMs'>) => string }[] = [
+  { name: 'SERVICE', cell: (r) => r.service },
+  { name: 'ACCESS', cell: (r) => r.access.join(',') },
+  { name: 'REVISIONS', cell: (r) => (r.later_revisions ? 'all later' : r.spec_sha256 === undefined ? '' : 'one') },
+  // A tag names other images over time.
+  { name: 'IMAGE', cell: (r) => (r.image === undefined ? '' : r.image.includes('sha256:') ? 'pinned' : 'tag') },
+  { name: 'BY', cell: (r) => r.granted_by ?? '' },
+  { name: 'AGE', cell: (r, view) => ageOf(r.granted_at, view.nowMs) },
+];
+
 const stateTones: Record<string, Tone> = {
   ready: 'good',
   active: 'good',
@@ -332,10 +343,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'STACK', cell: (r) => r.stack ?? '', wide: true },
     { name: 'RELEASED', cell: (r, view) => ageOf(r.released_at, view.nowMs) },
   ],
-  grant: [
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'ACCESS', cell: (r) => r.access.join(',') },
-  ],
+  grant: grantColumns,
   volume: [
     { name: 'SERVICE', cell: (r) => r.service },
     { name: 'SLOT', cell: (r) => r.slot },

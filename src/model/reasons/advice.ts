@@ -103,7 +103,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   node_unknown: 'apply or fix the Node record that it names',
   port_conflict: 'give one of the instances another port, or delete it',
   image_differs: ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
-  grant_missing: 'an operator checks the service and applies it with --allow-host-access; or remove the access from the service',
+  grant_missing: (_, { service }) =>
+    `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
   waiting_for_dependency: 'see why the other service is not ready, or remove it from `after`',

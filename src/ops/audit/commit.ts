@@ -1,6 +1,7 @@
 // Writes the operator's changes together with their audit records.
 import { PhotonError } from '#model/errors.ts';
 import type { Act } from '#store/audit/chain.ts';
+import { isObject } from '#model/json.ts';
 import { parseKey } from '#model/keys.ts';
 import { auditedChanges } from '#plan/security/record-changes.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
@@ -27,11 +28,27 @@ export type OwnAct = Omit<Act, 'actor' | 'result'>;
 /** The act of writing a record. `before`: its current text; undefined if it does not exist. */
 export function changeOf({ clusterId }: OpContext, { key, value }: Write, before: string | undefined): OwnAct {
   const parsed = parseKey(clusterId, key);
+  if (parsed?.kind === 'grant') return grantAct(nameOf('grant', Object.values(parsed.ids)), fieldsIn(before), value);
   return {
     action: value === undefined ? 'record_deleted' : before === undefined ? 'record_created' : 'record_updated',
     subject: parsed ? nameOf(parsed.kind, Object.values(parsed.ids)) : key,
     changed: auditedChanges(differences(fieldsIn(before), fieldsIn(value))),
   };
+}
+
+/** Names each access by itself, and also at a renewal: the text of a whole list would be cut. */
+function grantAct(subject: string, before: unknown, value: string | undefined): OwnAct {
+  const [had, has] = [before, fieldsIn(value)].map((fields) => {
+    const { access, granted_at: _at, granted_by: _by, service: _service, ...terms } = isObject(fields) ? fields : {};
+    return { access: Array.isArray(access) ? (access as unknown[]) : [], terms };
+  });
+  const [granted, previous] = [has?.access ?? [], had?.access ?? []];
+  const changed = auditedChanges([
+    ...granted.map((after) => ({ path: '$.access', after })),
+    ...previous.filter((one) => !granted.includes(one)).map((one) => ({ path: '$.access', before: one })),
+    ...differences(had?.terms, has?.terms),
+  ]);
+  return { action: value === undefined ? 'host_access_revoked' : 'host_access_granted', subject, changed };
 }
 
 /** An invalid record may have any text. */

@@ -16,7 +16,7 @@ import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { gapAfter, grantAfter, grantVerdict, requestedWorkload, type ServiceChange, termsAfter } from '#plan/access/grant-changes.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
 import { accessBeyond } from '#plan/access/host-access.ts';
-import { policyRefusal } from '#plan/access/node-policy.ts';
+import { beyondCeiling } from '#plan/access/node-policy.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './records.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from './requests.ts';
@@ -57,7 +57,7 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
     if (!found) continue;
     const { change, carrier } = found;
-    await checkPolicies(records, change.after);
+    await checkPolicies(records, change);
     if (own.some(({ kind }) => kind === 'grant')) {
       await checkDocument(records, change, own);
       continue;
@@ -101,22 +101,22 @@ async function changeOfService(
   return { change: { grant, before, after, registered, revisions, isUndo, laterRevisions }, carrier: carrier.key };
 }
 
-/** No grant goes beyond the policy of a node. A node without a policy has not reported it yet. */
-async function checkPolicies(records: GrantRecords, service: Service): Promise<void> {
-  const { name, run } = service;
-  if (!run || workloadOfService(service).access.length === 0) return;
+/** No grant goes beyond the policy of a node. Without `host_access`, a policy allows everything. */
+async function checkPolicies(records: GrantRecords, change: ServiceChange): Promise<void> {
+  const { access } = requestedWorkload(change.after, change);
+  if (access.length === 0) return;
   const nodes = await records.valid('node');
-  const refusals = nodes.flatMap(({ node_id: node, policy = {} }) => {
-    const refusal = policyRefusal(policy, { run });
-    return refusal ? [`${node} refuses ${escapeInvisible(refusal.value)} (policy.${refusal.rule})`] : [];
+  const refusals = nodes.flatMap(({ node_id: node, policy }) => {
+    const refused = policy?.host_access && beyondCeiling(policy.host_access, access);
+    return refused === undefined ? [] : [`${node} refuses ${escapeInvisible(refused)}`];
   });
   if (nodes.length === 0 || refusals.length < nodes.length) return;
   throw new PhotonError(
     'invalid_argument',
     `the policy of every node refuses it: ${refusals.slice(0, 3).join('; ')}; nothing was written`,
     {
-      where: `service/${name}`,
-      next: 'Allow it under [policy] in the configuration of an agent and restart that agent, or remove it from the service',
+      where: `service/${change.after.name}`,
+      next: 'Allow it in policy.host_access in the configuration of an agent and restart that agent, or remove it from the service',
     },
   );
 }

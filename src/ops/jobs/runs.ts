@@ -10,6 +10,7 @@ import { checkGranted } from '#ops/grants/plan.ts';
 import { type Changed, changeRecord, readValid } from '#ops/records/change.ts';
 import { parseWholeIds } from '#ops/records/kinds.ts';
 import { documentOf } from '#ops/records/read.ts';
+import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
@@ -92,10 +93,12 @@ export function runRows(
     const evaluate = (mirror: Mirror) => {
       const run = runIn(clusterId, mirror, key);
       see?.(run);
+      const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
+      if (missing) return missing;
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
     };
     return { name: id, about: `job-run/${service}/${id}`, evaluate };
   });
-  return { rows, watched: keys };
+  return { rows, watched: [...keys, ...runs.flatMap(({ service }) => grantKeys(clusterId, service))] };
 }

@@ -1,12 +1,14 @@
 // Deletes records, unless the cluster still needs them.
 // Guarantees: deletes a record only if it has not changed since the read.
 import { encodeRecord } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { idFields } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
 import { dataOf, toStartWithout } from '#ops/apply/warnings.ts';
-import { commitChange } from '#ops/audit/commit.ts';
+import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
+import { GrantRecords } from '#ops/grants/records.ts';
+import type { Outcome } from '#store/commit.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, writerOf } from './kinds.ts';
 import { refuseNodeInUse } from './node-in-use.ts';
 import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
@@ -60,7 +62,7 @@ async function describeData(context: OpContext, service: string): Promise<string
   return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
 }
 
-/** Refuses to delete the cluster's meta record, or a node that still has instances or data. */
+/** Refuses to delete the cluster's meta record, a node that still has instances or data, or a grant without a confirmation. */
 async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
   if (kind === 'cluster') {
     throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
@@ -68,20 +70,55 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
       next: 'To delete it anyway, use --force',
     });
   }
+  if (kind === 'grant') {
+    throw new PhotonError('unsupported', 'without this record, the instances that use it stop', {
+      where: nameOf(kind, ids),
+      next: `To see them and revoke it: photoncloud-ctl grant revoke ${ids[0]}`,
+    });
+  }
   if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
+}
+
+const placeOf = (found: Found): { key: string; modRevision: number } => (found.ok ? found.entry : found.invalid);
+
+/** Deletes the records in one audited transaction. */
+function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Outcome> {
+  const deletions = all.map((found) => ({
+    write: { key: placeOf(found).key, expect: placeOf(found).modRevision },
+    before: found.ok ? encodeRecord(found.entry.record) : found.invalid.text,
+  }));
+  const acts = deletions.map(({ before, write }) => changeOf(context, write, before));
+  return commitActs(context, { writes: deletions.map(({ write }) => write) }, acts);
+}
+
+/** Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of the grant. */
+async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {
+  const ids = idsOfFound(found);
+  const grant = kindOfFound(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
+  const isOperator = grant !== undefined && (await new GrantRecords(context).mayGrant());
+  const outcome = await commitDeletions(context, isOperator ? [found, grant] : [found]);
+  const { key, modRevision } = placeOf(found);
+  // Only the grant has changed: the controller adds its image once.
+  if (isOperator && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
+    return deleteWithGrant(context, found, notes);
+  if (grant && outcome.status === 'done')
+    notes.push(isOperator ? 'its grant is deleted too' : `its grant stays until an operator runs: photoncloud-ctl grant revoke ${ids[0]}`);
+  return outcome;
 }
 
 /** Deletes a record if it has not changed since the read. `note` describes what remains of it. Never rejects. */
 export async function deleteFound(context: OpContext, found: Found, note?: string): Promise<Written> {
-  const { key, modRevision } = found.ok ? found.entry : found.invalid;
-  const before = found.ok ? encodeRecord(found.entry.record) : found.invalid.text;
-  const outcome = await commitChange(context, { key, expect: modRevision }, before);
+  const { key, modRevision } = placeOf(found);
+  const notes = note === undefined ? [] : [note];
+  const outcome = await deleteWithGrant(context, found, notes).catch(
+    (thrown: unknown): Outcome => ({ status: 'failed', error: asPhotonError(thrown) }),
+  );
   const record = { kind: kindOfFound(found), id: idsOfFound(found).join('/'), key };
   if (outcome.status === 'failed')
     return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
   if (outcome.status === 'fenced') return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
   const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
-  if (!current) return { ...record, action: 'deleted', ...(note !== undefined && { notes: [note] }) };
+  if (!current) return { ...record, action: 'deleted', ...(notes.length > 0 && { notes }) };
   const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
   return { ...record, action: 'conflict', error: { code: 'conflict', message } };
 }

@@ -34,6 +34,7 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
   const [kind, ids] = [kindOfFound(found), idsOfFound(found)];
   const related: (Found | undefined)[] = [];
   if (kind === 'service') {
+    related.push(await readOne(context, 'grant', ids));
     related.push(...(await listKind(context, 'instance', ids)));
     related.push(...(await listKind(context, 'job-run', ids)));
     related.push(...(await listKind(context, 'revision', ids)));

@@ -1,6 +1,6 @@
 // Waits until the records of a cluster show that a change is complete.
 // Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
-import { leaderKey } from '#model/keys.ts';
+import { covers, leaderKey } from '#model/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/stream.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -37,7 +37,9 @@ export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
 /** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws nothing. */
 export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
   return stream(context.signal, async (emit, signal) => {
-    const result = await withMirror(context, watched, emit, (mirror) =>
+    // The prefixes of a mirror must not overlap.
+    const prefixes = [...new Set(watched)].filter((one) => !watched.some((other) => other !== one && covers(other, one)));
+    const result = await withMirror(context, prefixes, emit, (mirror) =>
       evaluateRows({ ...context, signal }, mirror, rows, timeoutMs, emit),
     );
     if (result.outcome !== 'timed_out' || result.cause) return result;

@@ -52,10 +52,10 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
   }
   const job = why.tables.services.get(service)?.record;
   const none = reason === 'no_node' && job ? whyNoNode(why, job) : undefined;
-  const explained = { reason, message: `${message}${none?.text ?? ''}` };
+  const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
   const task = details?.['task'];
   const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
-  const advice = none?.advice ?? (task === undefined && job ? dependencyAdvice(why, job) : undefined);
+  const advice = none?.advice ?? (task === undefined && reason !== 'grant_missing' && job ? dependencyAdvice(why, job) : undefined);
   why.block(what, explained, { retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }

@@ -7,6 +7,7 @@ import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
+import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
@@ -48,7 +49,10 @@ export function explainService(why: Why, name: string): boolean {
   const status = statusNow(why, name);
   const instances = instancesOf(why, name);
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
-  answer.desired.push(...describeDesired(entry?.record, broken !== undefined));
+  answer.desired.push(
+    ...describeDesired(entry?.record, broken !== undefined),
+    ...grantLines(entry?.record, tables.grants.get(name)?.record),
+  );
   if (status) answer.actual.push(...statusLines(status, entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');
   const runs = runsOf(why, name);

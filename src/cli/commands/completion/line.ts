@@ -35,6 +35,7 @@ const references: Readonly<Record<string, Reference>> = {
   instance: only('instance'),
   source: only('service'),
   target: only('service'),
+  grant: only('grant'),
   job: only('job'),
   stack: only('stack'),
   run: only('job-run'),

@@ -19,7 +19,7 @@ export const tour: Tour = async (ops, context) => {
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
   assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['ports'], { tcp: 5432 });
-  const refused = bundleOf('services: { db: { image: db, privileged: true } }');
+  const refused = bundleOf('services: { db: { image: db, runtime: other } }');
   await assert.rejects(collect(ops.deployStack(context, { stack, bundle: refused })), { code: 'invalid_record' });
   assert.equal((await collect(ops.diffStack(context, { stack, bundle }))).result.changes[0]?.action, 'create');
 

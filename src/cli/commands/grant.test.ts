@@ -1,0 +1,291 @@
+// Host access on the command line, as an operator and as a deployer of a simulated store.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { revisionOf } from '#model/digest.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Grant, Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { Kind } from '#model/kinds.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
+import type { Store } from '#platform/ports.ts';
+import { ctlWith, type TestContext, testContext } from '#cli/testing/context.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'photoncloud-grant-'));
+after(() => rmSync(directory, { recursive: true }));
+
+const socket = { source: '/run/docker.sock', target: '/s' };
+const web: Service = { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'web:1', volumes: [socket] } };
+const withRun = (run: Service['run'], service = web): Service => ({ ...service, run: { ...service.run, ...run } });
+const evil = withRun({ command: ['evil'] });
+const plain = { ...web, name: 'plain', run: { image: 'web:1' } };
+const allow = '--allow-host-access';
+const digest = `web@sha256:${'1'.repeat(64)}`;
+const createdAt = '2026-01-01T00:00:00Z';
+
+async function cluster(): Promise<TestContext> {
+  const context = testContext();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: createdAt, uid: 'uid00000' });
+  return context;
+}
+
+/** The same cluster, with a check before each transaction. */
+function checked(context: TestContext, check: (...given: Parameters<Store['transact']>) => unknown): TestContext {
+  const transact: Store['transact'] = async (guards, operations) => {
+    await check(guards, operations);
+    return context.store.transact(guards, operations);
+  };
+  const store = new Proxy(context.store, {
+    get: (target, name) => (name === 'transact' ? transact : (Reflect.get(target, name) as () => unknown).bind(target)),
+  });
+  return { ...context, store };
+}
+
+const deployerOf = (context: TestContext): TestContext =>
+  checked(context, (_guards, operations) => {
+    const roles = storeRoles('demo', { kind: 'operator', role: 'deployer' });
+    if (!operations.every(({ key }) => isAllowed(roles, key, true))) throw new PhotonError('store_denied', 'permission denied');
+  });
+
+const answering = (context: TestContext, ask: () => Promise<string>): TestContext => ({
+  ...context,
+  terminal: { ...context.terminal, ask },
+});
+
+/** The exit code and all output of a command. */
+async function run(context: TestContext, args: string[], options: Parameters<typeof ctlWith>[1] = {}): Promise<[number, string]> {
+  Object.assign(context.printed, { out: '', err: '' });
+  const code = await ctlWith(context, options, ...args).catch((thrown: unknown) => {
+    context.printed.err += asPhotonError(thrown).explain();
+    return asPhotonError(thrown).exitCode;
+  });
+  return [code, context.printed.out + context.printed.err];
+}
+
+const textOf = (records: readonly object[]): string => JSON.stringify(records.map((record) => ({ kind: 'Service', ...record })));
+const apply = (context: TestContext, records: readonly object[], ...flags: string[]) =>
+  run(context, ['apply', '-f', '-', ...flags], { input: textOf(records) });
+const edit = (context: TestContext, editor: string, ...flags: string[]) =>
+  run(context, ['edit', 'service', 'web', ...flags], { env: { EDITOR: editor } }).finally(() => {
+    const kept = /is kept in (.*)\//.exec(context.printed.err)?.[1];
+    if (kept !== undefined) rmSync(kept, { recursive: true });
+  });
+
+async function expect(running: Promise<[number, string]>, code: number, pattern = /(?:)/): Promise<string> {
+  const [found, text] = await running;
+  assert.equal(found, code, text);
+  assert.match(text, pattern);
+  return text;
+}
+
+/** Exit code 2, and no write to the store. */
+async function refused(context: TestContext, command: () => Promise<[number, string]>, pattern: RegExp): Promise<string> {
+  const { revision } = await context.store.get('any');
+  const text = await expect(command(), 2, pattern);
+  assert.equal((await context.store.get('any')).revision, revision);
+  return text;
+}
+
+const stored = async (context: TestContext, kind: Kind, id = 'web') => (await context.store.get(keyOf('demo', kind, id))).kv;
+const grantIn = async (context: TestContext, id = 'web') =>
+  JSON.parse((await stored(context, 'grant', id))?.value ?? 'null') as Grant | null;
+
+/** The service is granted, and the controller has pinned its image. */
+async function granted(service = web): Promise<TestContext> {
+  const context = await cluster();
+  await expect(apply(context, [service], allow), 0);
+  await putAs(context, keyOf('demo', 'grant', 'web'), { ...(await grantIn(context)), image: digest });
+  return context;
+}
+
+test('without a confirmation, apply lists the access and writes no document', async () => {
+  const context = await cluster();
+  const listed = /the Docker socket \/run\/docker.sock: full control of the machine\n.*--allow-host-access/s;
+  await refused(context, () => apply(context, [plain, web]), listed);
+  await refused(context, () => run(context, ['put', 'service'], { input: JSON.stringify(web) }), listed);
+  const declining = answering(context, () => Promise.resolve(''));
+  await refused(context, () => apply(declining, [plain, web]), listed);
+  await refused(context, () => apply(deployerOf(context), [plain, web]), /Ask an operator/);
+  await refused(context, () => apply(deployerOf(context), [plain, web], allow), /Ask an operator/);
+  await expect(run(context, ['diff', '-f', '-'], { input: textOf([web]) }), 1, /\+ grant\/web.*the Docker socket/s);
+});
+
+test('a confirmed grant is written in the transaction of its service, and audited', async () => {
+  const context = await cluster();
+  const placed = { ...web, placement: { roles: ['edge'], max_per_node: 1 } };
+  const agreeing = answering(context, () => Promise.resolve('y'));
+  await expect(apply(agreeing, [placed]), 0, /grant\/web created.*nodes with the role edge/s);
+  assert.deepEqual(await grantIn(context), {
+    service: 'web',
+    access: ['write:/run/docker.sock'],
+    spec_sha256: workloadOfService(web).spec,
+    placement: { roles: ['edge'] },
+    granted_by: 'anna@ops-1',
+    granted_at: '2026-12-01T00:00:00.000Z',
+  });
+  assert.equal((await stored(context, 'grant'))?.modRevision, (await stored(context, 'service'))?.modRevision);
+  await expect(run(context, ['audit', 'list']), 0, /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/);
+  await expect(run(context, ['why', 'web']), 0, /asks for the Docker socket.*spec_sha256 is \w{64}.*granted by anna@ops-1.*for this spec/s);
+  await expect(run(context, ['describe', 'service', 'web']), 0, /Grant:\n.*\n +web +write:/);
+});
+
+test("an operator's change renews the grant without a question, unless it asks for more", async () => {
+  const context = await granted();
+  await expect(apply(context, [evil]), 0, /grant\/web updated/);
+  assert.deepEqual([requestGap((await grantIn(context)) ?? undefined, evil), (await grantIn(context))?.image], [undefined, digest]);
+  await refused(context, () => apply(context, [withRun({ pid: 'host' })]), /the machine's processes.*\n.*\(granted before\)/);
+  await expect(apply(context, [withRun({ volumes: [] })]), 0, /grant\/web deleted/);
+});
+
+test('a deployer changes what the grant does not cover only if it holds for later revisions', async () => {
+  const context = await granted();
+  const deployer = deployerOf(context);
+  await expect(apply(deployer, [{ ...web, replicas: 3 }]), 0);
+  await refused(context, () => apply(deployer, [evil]), /Ask an operator/);
+  await refused(context, () => apply(context, [web], '--later-revisions'), /every image and command that a deployer chooses/);
+  await expect(apply(context, [web], '--later-revisions', allow), 0);
+  await expect(apply(deployer, [evil]), 0);
+  await refused(context, () => apply(deployer, [withRun({ privileged: true })]), /Ask an operator/);
+  await expect(apply(context, [withRun({ privileged: true })], allow), 0);
+  assert.equal((await grantIn(context))?.later_revisions, undefined);
+});
+
+test("only an operator's restart lets the controller pin the image again", async () => {
+  const context = await granted();
+  await expect(run(deployerOf(context), ['rollout', 'restart', 'web']), 0);
+  assert.equal((await grantIn(context))?.image, digest);
+  await expect(run(context, ['rollout', 'restart', 'web']), 0);
+  assert.equal((await grantIn(context))?.image, undefined);
+});
+
+test("no command of an operator grants a deployer's record without showing it", async () => {
+  const context = await granted();
+  const before = await grantIn(context);
+  await putAs(context, keyOf('demo', 'service', 'web'), withRun({ env: { GIT_ASKPASS: 'a\n\u001b[2Kb' } }, evil));
+  await expect(run(context, ['rollout', 'pause', 'web']), 0);
+  await refused(context, () => edit(context, 'echo "replicas: 2" >>'), /--allow-host-access/);
+  await refused(context, () => run(context, ['rollout', 'resume', 'web']), /grant add web/);
+  await refused(context, () => run(context, ['rollout', 'restart', 'web']), /grant add web/);
+  await refused(context, () => run(context, ['grant', 'add', 'web']), /- "evil".*GIT_ASKPASS: "a\\n\\u001b\[2Kb"/s);
+  assert.deepEqual(await grantIn(context), before);
+  await expect(run(context, ['grant', 'list']), 0, /web +write:\/run\/docker.sock +one +pinned +anna@ops-1 .*outdated: other spec/);
+  await expect(run(context, ['grant', 'add', 'web', allow]), 0, /grant\/web updated/);
+  await expect(run(context, ['grant', 'list']), 0, /covers/);
+});
+
+test('an undo asks before it returns to a revision that was never granted', async () => {
+  const context = await granted();
+  const revision = revisionOf(evil) ?? '';
+  const { name: service, ...spec } = evil;
+  await putAs(context, keyOf('demo', 'revision', 'web', revision), { service, revision, number: 1, spec, created_at: createdAt });
+  await refused(context, () => run(context, ['rollout', 'undo', 'web', '--to-revision=1']), /- "evil"/);
+  await expect(run(context, ['rollout', 'undo', 'web', '--to-revision=1', allow]), 0);
+});
+
+test('a record that changes during the question is not granted', async () => {
+  const context = await cluster();
+  const key = keyOf('demo', 'service', 'web');
+  await putAs(context, key, web);
+  const racing = answering(context, () => putAs(context, key, evil).then(() => 'y'));
+  await expect(run(racing, ['grant', 'add', 'web']), 4, /changed after it was listed/);
+  await putAs(context, key, web);
+  await expect(edit(racing, 'echo "replicas: 2" >>'), 4, /changed meanwhile/);
+  assert.equal(await grantIn(context), null);
+});
+
+test('a renewal is planned again if the controller changes the grant first', async () => {
+  const context = await cluster();
+  await expect(apply(context, [web], allow), 0);
+  const pinned = { ...(await grantIn(context)), image: digest };
+  const once = [pinned];
+  const racing = checked(context, () => Promise.all(once.splice(0).map((grant) => putAs(context, keyOf('demo', 'grant', 'web'), grant))));
+  await expect(apply(racing, [evil]), 0);
+  assert.deepEqual([(await grantIn(context))?.image, (await grantIn(context))?.spec_sha256], [digest, workloadOfService(evil).spec]);
+});
+
+test('a revocation needs a confirmation; after it, an unchanged service and a run of a job are refused', async () => {
+  const job = { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: web.run ?? {} } as const;
+  const context = await granted(job);
+  await refused(context, () => run(context, ['grant', 'revoke', 'web']), /loses this access.*the Docker socket.*--yes/s);
+  await refused(context, () => run(context, ['delete', 'grant', 'web']), /grant revoke web/);
+  await expect(run(deployerOf(context), ['grant', 'revoke', 'web', '--yes']), 1);
+  await expect(run(context, ['grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
+  await expect(run(context, ['audit', 'list']), 0, /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/);
+  await refused(context, () => apply(context, [job]), /--allow-host-access/);
+  await refused(context, () => run(context, ['job', 'run', 'web']), /grant add web/);
+  await refused(context, () => apply(context, [{ kind: 'JobRun', service: 'web', run_id: 'one' }]), /--allow-host-access/);
+  await expect(apply(context, [job], allow), 0, /service\/web unchanged\ngrant\/web created/);
+});
+
+test("an operator's deletion of a service deletes its grant, and a deployer's does not", async () => {
+  const context = await granted();
+  await expect(run(deployerOf(context), ['delete', 'service', 'web']), 0, /its grant stays/);
+  await expect(run(context, ['grant', 'list']), 0, /unused/);
+  await expect(apply(deployerOf(context), [web]), 0);
+  await expect(run(context, ['delete', 'service', 'web']), 0, /its grant is deleted too/);
+  assert.equal(await grantIn(context), null);
+});
+
+test('a Grant document counts for the service in its file, and keeps the pinned image', async () => {
+  const context = await cluster();
+  const grant = { kind: 'Grant', service: 'web', access: ['write:/run/docker.sock'], spec_sha256: workloadOfService(web).spec };
+  await refused(context, () => apply(context, [evil, grant], allow), /grant\/web: does not cover service\/web.*expected spec_sha256/);
+  await refused(context, () => apply(deployerOf(context), [web, grant]), /Ask an operator/);
+  await expect(apply(context, [web, grant]), 0);
+  await putAs(context, keyOf('demo', 'grant', 'web'), { ...(await grantIn(context)), image: digest });
+  await expect(apply(context, [web, grant]), 0, /grant\/web unchanged/);
+});
+
+test("access that every node's policy refuses is not granted", async () => {
+  const context = await cluster();
+  const node = (id: string, ceiling: string[]) =>
+    putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', policy: { host_access: ceiling } });
+  await node('a', ['read:/run']);
+  await refused(context, () => apply(context, [web], allow), /the policy of every node refuses it: a refuses write:\/run\/docker.sock/);
+  await node('b', ['write:/run']);
+  await expect(apply(context, [web], allow), 0);
+});
+
+test('an instance that is registered at loopback needs each of its ports', async () => {
+  const context = await cluster();
+  const db = { name: 'db', protocol: 'tcp', ports: { tcp: 5432 }, extra_ports: [{ port: 80, host_port: 8080 }] };
+  const instance = { kind: 'ServiceInstance', service: 'db', instance_id: 'db-1', node_id: 'a', ip: '10.0.0.1', port: 5432 };
+  await refused(context, () => apply(context, [db, instance]), /port 5432 on the machine's loopback.*port 8080/s);
+  await expect(apply(context, [db]), 0);
+  await expect(apply(context, [instance, { ...instance, instance_id: 'db-2', port: 5433 }], allow), 0);
+  const { access, spec_sha256: spec } = (await grantIn(context, 'db')) ?? {};
+  assert.deepEqual([access, spec], [['loopback:5432', 'loopback:5433', 'loopback:8080'], undefined]);
+  await refused(context, () => apply(deployerOf(context), [{ ...db, extra_ports: [{ port: 2379 }] }]), /port 2379.*Ask an operator/s);
+  const direct = { ...db, name: 'direct', mesh_mode: 'none' };
+  await expect(apply(context, [direct, { ...instance, service: 'direct' }]), 0);
+  assert.equal(await grantIn(context, 'direct'), null);
+});
+
+test('a stack asks once for all its services, before it writes one', async () => {
+  const context = await cluster();
+  const file = join(directory, 'compose.yaml');
+  const services = 'setup: { image: setup }, web: { image: web, expose: [80], privileged: true, tty: true, ';
+  writeFileSync(file, `services: { ${services}depends_on: { setup: { condition: service_completed_successfully } } } }`);
+  const deploy = (...flags: string[]) => run(context, ['stack', 'deploy', 'shop', '-f', file, ...flags]);
+  await expect(deploy('--dry-run'), 0, /service\/shop-web asks for access to the machine:\n {2}- a privileged container/);
+  await refused(context, deploy, /a privileged container: full control of the machine/);
+  const text = await expect(deploy(allow), 0, /grant\/shop-web created/);
+  assert.equal(text.match(/tty is ignored/g)?.length, 1);
+  await expect(run(context, ['stack', 'delete', 'shop', '--force']), 0);
+  assert.equal(await grantIn(context, 'shop-web'), null);
+});
+
+test('a wait fails at once without a grant, but not for a status that is older than the grant', async () => {
+  const context = await cluster();
+  const observed = await putAs(context, keyOf('demo', 'service', 'web'), web);
+  const details = { service: 'web', lacks: 'grant', access: ['write:/run/docker.sock'] };
+  const blocked = [{ reason: 'grant_missing', details, message: 'needs access', since: createdAt }];
+  const status = { desired: 1, ready: 0, updated: 0, conditions: [], blocked, observed_mod_revision: observed };
+  await putAs(context, keyOf('demo', 'service-status', 'web'), status);
+  await expect(settle(context, run(context, ['rollout', 'status', 'web', '--wait'])), 1, /grant_missing.*grant add web/s);
+  await expect(settle(context, apply(context, [web], allow, '--wait=5s')), 3);
+});

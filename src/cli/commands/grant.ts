@@ -1,0 +1,77 @@
+// grant list|add|revoke: shows, gives and ends the access of services to machines.
+import type { Command } from '@commander-js/extra-typings';
+import { count } from '#model/count.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import { addGrant, type ListedGrant, listGrants, readForRevocation, revokeGrant } from '#ops/grants/grants.ts';
+import { describeHostAccess } from '#plan/access/describe-access.ts';
+import { type Action, idArgument } from '#cli/command.ts';
+import type { Context } from '#cli/context.ts';
+import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
+import { grantColumns } from '#cli/output/columns.ts';
+import { printResult } from '#cli/output/result.ts';
+import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
+import { exitCodeOf, printDeleted, printWritten } from '#cli/output/written.ts';
+
+/** Adds the commands below `grant`. */
+export function addGrantCommands(program: Command, action: Action): void {
+  const grant = program.command('grant').description('list, add and revoke the access of services to machines');
+  grant
+    .command('list')
+    .description('list all grants, and whether they cover their services')
+    .action(action((context) => list(context)));
+  grant
+    .command('add')
+    .description('show what a stored service executes, and grant the access that it asks for')
+    .addArgument(idArgument('service', '<service>'))
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .action(action((context, service, flags) => add(context, service, flags)));
+  grant
+    .command('revoke')
+    .description('delete the grant of a service, and stop the instances that use it')
+    .addArgument(idArgument('grant', '<grant>'))
+    .option('--yes', 'revoke it without a question', false)
+    .action(action((context, service, { yes }) => revoke(context, service, yes)));
+}
+
+const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<ListedGrant['state'], Tone>;
+
+async function list(context: Context): Promise<number> {
+  const { clock, terminal } = context;
+  printResult(context, await listGrants(context), (grants) => {
+    const rows = grants.map((grant): Cell[] => [
+      ...grantColumns.map(({ cell }) => ({ text: cell(grant, { nowMs: clock.now() }) })),
+      { text: String(grant.instances.length) },
+      { text: grant.lacks === undefined ? grant.state : `${grant.state}: other ${grant.lacks}`, tone: toneOf[grant.state] },
+    ]);
+    terminal.out(renderTable([...grantColumns.map(({ name }) => name), 'INSTANCES', 'STATE'], rows, terminal.colour));
+  });
+  return exitCodes.done;
+}
+
+async function add(context: Context, service: string, flags: GrantFlags): Promise<number> {
+  const written = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
+    addGrant(context, { service, ...consent }),
+  );
+  const shown = written.filter(({ action }) => action !== 'unchanged');
+  if (shown.length === 0) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
+  printWritten(context, shown);
+  return exitCodeOf(written);
+}
+
+async function revoke(context: Context, service: string, isConfirmed: boolean): Promise<number> {
+  const { terminal } = context;
+  const { access, instances } = await readForRevocation(context, { service });
+  const lines = [
+    `service/${service} loses this access to the machine:`,
+    ...access.map((one) => `  - ${describeHostAccess(one)}`),
+    instances.length === 0 ? 'No instance uses it.' : `This stops ${count(instances.length, 'instance')}:`,
+    ...instances.map(({ instance_id: id, node_id: node }) => `  - ${id} on ${node}`),
+  ];
+  terminal.err(`${lines.join('\n')}\n`);
+  if (!isConfirmed && !(await confirm(terminal, 'Revoke this grant?')))
+    throw new PhotonError('invalid_argument', 'the revocation is not confirmed; nothing was deleted', { next: 'To revoke it, add --yes' });
+  const deleted = await revokeGrant(context, { service });
+  printDeleted(context, deleted);
+  return exitCodeOf(deleted);
+}

@@ -1,0 +1,82 @@
+// Lists, adds and revokes grants.
+import type { Grant } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { PhotonError } from '#model/errors.ts';
+import { planChanges, writeChanges } from '#ops/apply/write.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readValid } from '#ops/records/change.ts';
+import { deleteFound } from '#ops/records/delete.ts';
+import { nameOf } from '#ops/records/kinds.ts';
+import { checkExists, entryOf, type Found, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { testWrite } from '#ops/records/write-access.ts';
+import type { Written } from '#ops/records/written.ts';
+import { requestedWorkload } from '#plan/access/grant-changes.ts';
+import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
+import { GrantRecords } from './records.ts';
+import type { Consent } from './requests.ts';
+
+/** A grant, and what uses it. Of an invalid record, only `service` is known. */
+export interface ListedGrant extends Grant {
+  /** `covers` or `outdated`: whether it covers what its service requests. `unused`: the service is deleted, or needs no grant. */
+  state: 'covers' | 'outdated' | 'unused' | 'invalid';
+  /** Only if it is outdated. */
+  lacks?: GrantGap['lacks'];
+  /** The instances that stop without it. */
+  instances: { instance_id: string; node_id: string }[];
+  mod_revision: number;
+}
+
+async function listedGrant(records: GrantRecords, found: Found): Promise<ListedGrant> {
+  const [name = ''] = idsOfFound(found);
+  const grant = entryOf(found)?.record as Grant | undefined;
+  const using = (await records.valid('assignment', name)).filter((one) => runGap(undefined, workloadOfAssignment(one)));
+  const common = {
+    instances: using.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
+    mod_revision: (found.ok ? found.entry : found.invalid).modRevision,
+  };
+  if (!grant) return { service: name, access: [], state: 'invalid', ...common };
+  const [service] = await records.valid('service', name);
+  const workload = service && requestedWorkload(service, await records.requested(service));
+  if (!service || !workload?.access.length) return { ...grant, state: 'unused', ...common };
+  const gap = requestGap(grant, service, workload);
+  return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };
+}
+
+/** All grants, by service. Throws `invalid_argument` if the cluster does not exist. */
+export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
+  const records = new GrantRecords(context);
+  const found = await records.stored('grant');
+  if (found.length === 0) await checkExists(context);
+  return Promise.all(found.map((one) => listedGrant(records, one)));
+}
+
+/**
+ * Grants a stored service what it asks for; the result has no grant if nothing is missing. Throws `GrantNeeded` until the request is
+ * confirmed, `not_found` and `invalid_record`.
+ */
+export async function addGrant(context: OpContext, { service, ...consent }: { service: string } & Consent): Promise<Written[]> {
+  const { key, modRevision: readAt, record } = await readValid(context, 'service', [service]);
+  const name = nameOf('service', [service]);
+  const manifest = { kind: 'service' as const, ids: [service], key, name, where: name, record, readAt };
+  return writeChanges(context, await planChanges(context, [manifest], { whole: true }), consent);
+}
+
+async function findGrant(context: OpContext, service: string): Promise<Found> {
+  const found = await readOne(context, 'grant', [service]);
+  if (found) return found;
+  const others = await listKind(context, 'grant');
+  if (others.length === 0) throw new PhotonError('not_found', `there is no grant in cluster ${context.clusterId}`);
+  throw notFound(context, 'grant', [service], others);
+}
+
+/** The grant that `revokeGrant` would delete, with the instances that then stop. Throws `not_found`, and `store_denied` for a deployer. */
+export async function readForRevocation(context: OpContext, { service }: { service: string }): Promise<ListedGrant> {
+  const found = await findGrant(context, service);
+  await testWrite(context.store, [keyOf(context.clusterId, 'grant', service)]);
+  return listedGrant(new GrantRecords(context), found);
+}
+
+/** Deletes a grant; the controller then stops what uses it. Throws `not_found`. */
+export async function revokeGrant(context: OpContext, { service }: { service: string }): Promise<Written[]> {
+  return [await deleteFound(context, await findGrant(context, service))];
+}

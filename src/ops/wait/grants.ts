@@ -1,0 +1,37 @@
+// Ends a wait at once if a grant is missing: only an operator can change that.
+import { parseEntry } from '#model/entry.ts';
+import type { JobRun, ServiceStatus } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { RecordByKind } from '#model/kinds.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { requestGap } from '#plan/access/grants.ts';
+import { accessBeyond } from '#plan/access/host-access.ts';
+import type { Mirror } from '#store/mirror.ts';
+import type { Progress } from './rollout-progress.ts';
+
+const kinds = ['service', 'service-status', 'grant'] as const;
+
+/** The keys that `missingGrant` reads. */
+export function grantKeys(clusterId: string, service: string): string[] {
+  return kinds.map((kind) => keyOf(clusterId, kind, service));
+}
+
+/** The failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that run waits too. */
+export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
+  if (run && (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running')))
+    return undefined;
+  const read = <K extends (typeof kinds)[number]>(kind: K): RecordByKind[K] | undefined => {
+    const kv = mirror.get(keyOf(clusterId, kind, name));
+    const parsed = kv && parseEntry(clusterId, kv);
+    return parsed?.ok ? (parsed.entry.record as RecordByKind[K]) : undefined;
+  };
+  const status: ServiceStatus | undefined = read('service-status');
+  const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing');
+  const [service, grant] = blocked ? [read('service'), read('grant')] : [];
+  if (!blocked || !service) return undefined;
+  // The status may be older than the service or the grant.
+  const ports = service.run ? [] : ((blocked.details?.['access'] ?? []) as string[]);
+  if (!requestGap(grant, service) && accessBeyond(grant?.access ?? [], ports).length === 0) return undefined;
+  const { details, message, reason } = blocked;
+  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+}

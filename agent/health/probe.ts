@@ -9,7 +9,7 @@ import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
-import { misplacedListener, misplacedProcess } from '#plan/node/health/probing.ts';
+import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/node/health/probing.ts';
 
 /** `isUnreached`: there was no answer, maybe because the app listens elsewhere. `timeoutMs`: there was none within this time. */
 type Failure = { ok: false; reason: string; isUnreached?: true; timeoutMs?: number };
@@ -51,6 +51,7 @@ function explained({ isUnreached, ...failure }: Failure, target: ProbeTarget): F
 function misplacedApp(target: ProbeTarget): string | undefined {
   const { pid, container, addr, port } = target;
   if (pid === undefined || container === 'published') return undefined;
+  if (container === 'host') return misplacedOnHost(target, listenersOf(pid));
   return container ? misplacedListener(port, listenersBeside(pid, addr)) : misplacedProcess(target, listenersOf(pid));
 }
 

@@ -6,7 +6,7 @@ import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
-import type { FilterView } from '#plan/node/packet-filter/view.ts';
+import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { PacketFilter } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import {
@@ -20,6 +20,7 @@ import {
 } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 
 const hostsFile = '/etc/hosts';
@@ -30,12 +31,14 @@ export function createPacketFilter(table: string): PacketFilter {
 
 class NftTable implements PacketFilter {
   readonly #table: string;
+  readonly #cgroups: FilterCgroups;
   #written: FilterView['written'];
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
   constructor(table: string) {
     this.#table = table;
+    this.#cgroups = new FilterCgroups(table);
   }
 
   async view(range: string): Promise<FilterView> {
@@ -69,6 +72,10 @@ class NftTable implements PacketFilter {
 
   subscribe(onRemoval: () => void): { cancel(): void } {
     return watchTable(systemClock, this.#table, onRemoval);
+  }
+
+  ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>> {
+    return this.#cgroups.ensure(names);
   }
 
   async readHosts(): Promise<string> {

@@ -17,6 +17,8 @@ const freshMs = 10_000;
 export interface FilterQuestion {
   /** Users of processes, as in `run.user`. */
   users: readonly string[];
+  /** Names of the cgroups of services on the machine's network. */
+  cgroups: readonly string[];
   range: string;
   sidecars: readonly SidecarState[];
   isNodeDeleted: boolean;
@@ -70,7 +72,7 @@ export class FilterObserver implements Part {
   }
 
   /** Undefined if the agent must leave the packet filter alone. */
-  async observe({ isNodeDeleted, range, sidecars, users }: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+  async observe({ cgroups, isNodeDeleted, range, sidecars, users }: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
@@ -80,6 +82,7 @@ export class FilterObserver implements Part {
       agentUid: uid,
       ...(sidecarUser && { sidecarUid: sidecarUser.uid }),
       users: await uidsOf(users),
+      ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
       addresses: this.#addresses.current(),
       namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
       isNodeDeleted,
@@ -149,6 +152,14 @@ export class FilterObserver implements Part {
     const { packetFilter } = this.#interfaces;
     if (packetFilter) return packetFilter;
     throw new PhotonError('filter_failed', 'mesh.packet_filter is false on this node');
+  }
+}
+
+async function cgroupsOf(filter: PacketFilter, names: readonly string[]): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {
+  try {
+    return { known: true, value: await filter.ensureCgroups(names) };
+  } catch (thrown) {
+    return { known: false, reason: asPhotonError(thrown).describe() };
   }
 }
 

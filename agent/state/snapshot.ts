@@ -9,7 +9,8 @@ import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff
 import { sameJson } from '#model/json.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
-import { mayHaveNames, namesOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { cgroupNameOf } from '#plan/node/packet-filter/host-network.ts';
 import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import { userOf } from '#plan/node/process-users.ts';
 import { remember } from '#plan/node/memory.ts';
@@ -140,7 +141,9 @@ export class SnapshotMaker {
     });
     const assignments = [...desired.assignments, ...desired.leaving];
     const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
-    return filter.observe({ users, range: serviceRange, sidecars, isNodeDeleted: nodeDeleted === true });
+    const table = tableOf(config.cluster.cluster_id, config.node.node_id);
+    const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
+    return filter.observe({ cgroups, users, range: serviceRange, sidecars, isNodeDeleted: nodeDeleted === true });
   }
 
   #nameSidecars({ processes }: Machine, packetFilter: PacketFilterSnapshot | undefined, names: NodeSnapshot['names']): void {

@@ -67,9 +67,20 @@ export function extraPortsOf({ extra_ports: ports = [] }: Pick<t.Service, 'extra
   return resolved.sort((a, b) => a.port - b.port);
 }
 
+/** What decides the fixed ports: a service, a revision, or an assignment. */
+export interface PortsSpec extends Partial<Pick<t.Service, 'ports' | 'protocol' | 'run'>>, Pick<t.Assignment, 'app'> {
+  extra_ports?: readonly t.ExtraPort[];
+}
+
+/** The port of the node that is fixed for the main port, then for each extra port; undefined for one that is allocated. */
+export function fixedPortsOf({ app, extra_ports: extra = [], ports, protocol, run }: PortsSpec): (number | undefined)[] {
+  if (run?.network !== 'host') return [run, ...extra].map((one) => one?.host_port);
+  return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
+}
+
 /** Ports of a node that the service fixes. */
-export function hostPortsOf({ extra_ports: ports = [], run }: { extra_ports?: readonly t.ExtraPort[]; run?: t.Run }): number[] {
-  return [run, ...ports].flatMap((one) => one?.host_port ?? []);
+export function hostPortsOf(spec: PortsSpec): number[] {
+  return fixedPortsOf(spec).filter((port) => port !== undefined);
 }
 
 export type ResolvedUpdate = Required<NonNullable<t.Service['update']>>;
@@ -98,7 +109,7 @@ export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[
  * How a new revision replaces the old one. Default order: stop-first if old and new can't run side by side (fixed host port, writable
  * local volume) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one instance unavailable.
  */
-export function updateOf(service: Pick<t.Service, 'extra_ports' | 'update' | 'run'>): ResolvedUpdate {
+export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';

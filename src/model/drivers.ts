@@ -35,8 +35,8 @@ export interface DriverAbilities {
   /** The app has its own root file system and Linux capabilities. The limits of OCI runtimes apply to its record. */
   isContainer: boolean;
   /**
-   * The app has its own address on a bridge of its service, and listens at the service's ports. Otherwise it listens on the machine, at the
-   * `HOST` and `PORT` that the agent sets.
+   * The app has its own address on a bridge of its service, and listens at the service's ports. Otherwise it listens on the machine: a
+   * process at the `HOST` and `PORT` that the agent sets, a container with `run.network: host` at the service's ports.
    */
   hasOwnNetwork: boolean;
   /** The app runs as a user of the machine: the agent chooses one for each service, and the node's policy may refuse root. */
@@ -65,15 +65,15 @@ export function driverOf({ managed, run }: Pick<Assignment, 'managed' | 'run'>):
   return managed && run ? driverOfRun(run) : undefined;
 }
 
-/** What the driver of a run spec can do. */
-export function abilitiesOf(run: Pick<Run, 'driver'>): DriverAbilities {
-  return table[driverOfRun(run)];
+/** What the driver of a run spec can do for it. For `hasOwnNetwork` of an app, pass its whole run spec. */
+export function abilitiesOf(run: Pick<Run, 'driver' | 'network'>): DriverAbilities {
+  const row = table[driverOfRun(run)];
+  return run.network === 'host' ? { ...row, hasOwnNetwork: false } : row;
 }
 
 /** What the driver of an assignment can do; undefined if the agent does not run its app. */
 export function appAbilitiesOf(assignment: Pick<Assignment, 'managed' | 'run'>): DriverAbilities | undefined {
-  const driver = driverOf(assignment);
-  return driver && table[driver];
+  return assignment.managed && assignment.run ? abilitiesOf(assignment.run) : undefined;
 }
 
 /** The drivers whose row passes a test. */

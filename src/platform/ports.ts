@@ -4,7 +4,7 @@ import type { CallView } from '#model/sidecar-view.ts';
 import type { DriverName } from '#model/generated.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
-import type { FilterView } from '#plan/node/packet-filter/view.ts';
+import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { ProbeTarget } from '#plan/node/health/probing.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
@@ -305,6 +305,8 @@ export interface PacketFilter {
    * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't report that, only `view` shows it.
    */
   subscribe(onRemoval: () => void): { cancel(): void };
+  /** Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine. */
+  ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>>;
   /** Whether no process listens on this port, on any address. */
   isFree(port: number): Promise<boolean>;
   /** The machine's hosts file; empty if it has none. */

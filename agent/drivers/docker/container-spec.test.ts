@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
+import { capabilitiesOf, containerOptionsOf, dockerCapabilities } from '#model/defaults.ts';
+import type { Run } from '#model/generated.ts';
+import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { UnitSpec } from '#plan/shared/unit.ts';
-import { containerBody, debugContainerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
+import { containerBody, debugContainerBody, debugRunOf, type DebugSpec, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
 
 const spec = unitSpec();
 const bodyOf = (change: Partial<UnitSpec>) => containerBody(unitSpec(change), {}, { cpus: 1, logs: undefined, readsFiles: true });
@@ -80,8 +83,42 @@ test("an image's own times count; without them, the first check does not wait fo
 });
 
 test('a container beside an app has no labels of an app, whatever its image has', () => {
-  const { Labels: labels = {} } = debugContainerBody({ clusterId: 'c', nodeId: 'n', image: 'app-copy', target: 'id' });
+  const { Labels: labels = {} } = debugContainerBody({
+    clusterId: 'c',
+    nodeId: 'n',
+    image: 'app-copy',
+    target: 'id',
+    app: { Config: { User: '' }, HostConfig: {} },
+  });
   // The engine adds each label of the image that the container does not set.
   const merged = { ...Object.fromEntries(Object.values(labelNames).map((name) => [name, 'of the image'])), ...labels };
   assert.deepEqual(labelsOf(merged), { cluster: 'c', node: '', service: '', instance: '', revision: '' });
+});
+
+test('Docker is asked for privileges, GPUs, any device and capability, and namespaces of the machine only if the service names them', () => {
+  const asked = (run: Run) => {
+    const sandbox = { ...spec.sandbox, capAdd: capabilitiesOf(run) };
+    const { HostConfig: host = {} } = bodyOf({ container: containerOptionsOf(run), sandbox });
+    const added = (host.CapAdd as string[]).filter((name) => !dockerCapabilities.includes(name));
+    return [
+      host.Privileged,
+      host.NetworkMode,
+      host.PidMode,
+      host.DeviceRequests,
+      host.Devices?.map((one: { PathOnHost: string }) => one.PathOnHost),
+      added,
+    ];
+  };
+  assert.deepEqual(asked({ privileged: false }), [undefined, undefined, undefined, [], [], []]);
+  const all: Run = { privileged: true, network: 'host', pid: 'host', gpus: ['all'], devices: [{ source: '/dev/sda' }] };
+  const gpus = [{ DeviceIDs: ['all'], Capabilities: [['gpu']] }];
+  assert.deepEqual(asked({ ...all, sandbox: { cap_add: ['SYS_ADMIN'] } }), [true, 'host', 'host', gpus, ['/dev/sda'], ['SYS_ADMIN']]);
+});
+
+test("a node's policy refuses a shell beside an app whose access it no longer allows", () => {
+  const refusalOf = (HostConfig: DebugSpec['app']['HostConfig']) =>
+    policyRefusal({ host_access: [], strict: true }, { run: debugRunOf('busybox', { Config: { User: '' }, HostConfig }) })?.value;
+  assert.equal(refusalOf({ NetworkMode: 'bridge', CapAdd: ['CAP_KILL', 'CHOWN'] }), undefined);
+  const apps = [{ PidMode: 'host' }, { NetworkMode: 'host' }, { Privileged: true }, { CapAdd: ['SYS_ADMIN'] }];
+  assert.deepEqual(apps.map(refusalOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
 });

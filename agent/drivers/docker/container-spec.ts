@@ -4,6 +4,7 @@
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { longestHostName, shortened } from '#model/unit-names.ts';
 import type { ContainerOptions } from '#model/defaults.ts';
+import type { Run } from '#model/generated.ts';
 import type { PublishedPort, UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 
@@ -55,13 +56,16 @@ function nanoCpus(millicores: number, cpus: number): number {
 
 /** Docker treats empty values as absent ones. */
 function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
-  const { shm_bytes = 0, sysctls = {}, ulimits = [] } = limits;
+  const { network, pid, privileged, shm_bytes = 0, sysctls = {}, ulimits = [] } = limits;
   return {
     Devices: devices.map(({ source, target }) => ({ PathOnHost: source, PathInContainer: target, CgroupPermissions: 'rwm' })),
     DeviceRequests: gpus.length === 0 ? [] : [{ DeviceIDs: gpus, Capabilities: [['gpu']] }],
     ExtraHosts: Object.entries(extra_hosts).map(([name, address]) => `${name}:${address}`),
     GroupAdd: group_add,
     ...(init && { Init: true }),
+    ...(network && { NetworkMode: network }),
+    ...(pid && { PidMode: pid }),
+    ...(privileged && { Privileged: true }),
     ShmSize: shm_bytes,
     Sysctls: sysctls,
     Ulimits: ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
@@ -108,12 +112,14 @@ interface Circumstances {
   /** Whether containers can read private files of this machine. */
   readsFiles: boolean;
   healthcheck?: HealthConfig | undefined;
+  /** `systemd` or `cgroupfs`. */
+  cgroupDriver?: string | undefined;
 }
 
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
-  { cpus, healthcheck, logs, readsFiles }: Circumstances,
+  { cgroupDriver, cpus, healthcheck, logs, readsFiles }: Circumstances,
 ): ContainerCreateOptions {
   const { address, container = {}, dns, publish, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
@@ -124,7 +130,8 @@ export function containerBody(
   const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
   return {
     Image: spec.image ?? '',
-    Hostname: shortened(spec.labels.instance, longestHostName),
+    // On the machine's network, it has the machine's name.
+    ...(container.network === 'host' ? {} : { Hostname: shortened(spec.labels.instance, longestHostName) }),
     Labels: { ...container.labels, ...labels },
     Env: Object.entries({ ...spec.env, ...secretEnv }).map(([key, value]) => `${key}=${value}`),
     // Without a signal, the engine uses that of the image.
@@ -147,6 +154,8 @@ export function containerBody(
       ReadonlyRootfs: sandbox.readOnlyRoot,
       Tmpfs: tmpfsOf(spec),
       ...optionsOf(container),
+      // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
+      ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
         ...spec.volumes.map((volume) => volumeMount(volume, spec.labels)),
         ...spec.secretFiles.map((file) => mount(file.source, file.target, true)),
@@ -169,6 +178,8 @@ export interface DebugSpec {
   nodeId: string;
   image: string;
   target: string;
+  /** How the engine describes the target. */
+  app: { Config: { User: string }; HostConfig: HostConfig };
   /** Default: that of the image. */
   command?: string[];
   /** The value of TERM; absent: no terminal. */
@@ -180,8 +191,27 @@ const debugLimits = { PidsLimit: 256, Memory: 268_435_456, MemorySwap: 268_435_4
 /** The app's files are at /proc/1/root: SYS_PTRACE opens that, and DAC_OVERRIDE the files of other users there. */
 const debugCapabilities = ['DAC_OVERRIDE', 'SYS_PTRACE'];
 
-export function debugContainerBody({ clusterId, command, image, nodeId, target, term }: DebugSpec): ContainerCreateOptions {
+/** Among the machine's processes, SYS_PTRACE would open every program of root, and with it the machine. There a shell is like its app. */
+function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): { user: string; capabilities: string[] } {
+  if (host.PidMode !== 'host') return { user: '0:0', capabilities: debugCapabilities };
+  return { user: config.User || '0:0', capabilities: (host.CapAdd ?? []) as string[] };
+}
+
+/** A shell as the node's policy sees it: it has the access to the machine that it shares with its app, or gets by taking the app over. */
+export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']): Run {
+  return {
+    driver: 'docker',
+    image,
+    sandbox: { strict: true, cap_add: ((host.CapAdd ?? []) as string[]).map((name) => name.replace(/^CAP_/, '')) },
+    ...(host.NetworkMode === 'host' && { network: 'host' }),
+    ...(host.PidMode === 'host' && { pid: 'host' }),
+    ...(host.Privileged && { privileged: true }),
+  };
+}
+
+export function debugContainerBody({ app, clusterId, command, image, nodeId, target, term }: DebugSpec): ContainerCreateOptions {
   const place = `container:${target}`;
+  const { capabilities, user } = debugRightsOf(app);
   return {
     Image: image,
     // Without the empty ones, it would have those of an image that was made from an app's container.
@@ -190,7 +220,7 @@ export function debugContainerBody({ clusterId, command, image, nodeId, target, 
       [labelNames.cluster]: clusterId,
       [debugLabel]: nodeId,
     },
-    User: '0:0',
+    User: user,
     Tty: term !== undefined,
     OpenStdin: true,
     StdinOnce: true,
@@ -199,11 +229,13 @@ export function debugContainerBody({ clusterId, command, image, nodeId, target, 
     HostConfig: {
       NetworkMode: place,
       PidMode: place,
+      // Otherwise the packet filter would take a shell on the machine's network for root.
+      ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
       RestartPolicy: { Name: 'no' },
       // What a person types and reads there must not be kept.
       LogConfig: { Type: 'none', Config: {} },
       CapDrop: ['ALL'],
-      CapAdd: debugCapabilities,
+      CapAdd: capabilities,
       SecurityOpt: ['no-new-privileges'],
       ...debugLimits,
     },

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { debugContainerBody, debugLabel, labelNames } from './container-spec.ts';
+import { debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
 import { containerName } from '#model/unit-names.ts';
@@ -87,7 +87,11 @@ export class DebugContainers {
   async #start({ id: target, labels }: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
     const { clusterId, engine, image: usual, nodeId, policy } = this.#options;
     const { command, image = usual, terminal } = request;
-    const refusal = policyRefusal(policy.rules(), { run: { driver: 'docker', image } });
+    const app = await this.#docker
+      .getContainer(target)
+      .inspect()
+      .catch((thrown: unknown) => Promise.reject(engineError(thrown, `inspect the container of ${labels.instance}`)));
+    const refusal = policyRefusal(policy.rules(), { run: debugRunOf(image, app) });
     if (refusal) throw refused(refusal);
     const { digest } = await engine.images.ensure(image, signal);
     await policy.admitImage(digest);
@@ -99,7 +103,7 @@ export class DebugContainers {
       return this.clean();
     };
     try {
-      const body = debugContainerBody(spec);
+      const body = debugContainerBody({ ...spec, app });
       const { id } = await this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
       return { ...(await this.#attach(id, terminal)), remove };
     } catch (thrown) {

@@ -72,6 +72,7 @@ export function createDockerEngine(options: DockerOptions): ContainerEngine {
 interface EngineMachine extends EngineInfo {
   NCPU: number;
   LoggingDriver?: string;
+  CgroupDriver?: string;
   /** Host name of its machine. */
   Name?: string;
   ServerVersion?: string;
@@ -233,13 +234,13 @@ class DockerEngine implements ContainerEngine {
   async #create(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
     const machine = await this.#asked();
-    const { NCPU: cpus, LoggingDriver: logs } = machine;
+    const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
     const startsEarly = Number.parseInt(machine.ServerVersion ?? '') >= startInterval.release;
     const { check, image = '' } = spec;
     const ofImage = check && !check.command ? await this.images.configOf(image) : {};
     const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, startsEarly);
     const client = healthcheck && startsEarly ? this.#checked : this.#work;
-    const body = containerBody(spec, secretEnv, { cpus, healthcheck, logs, readsFiles: canReadPrivateFiles(machine) });
+    const body = containerBody(spec, secretEnv, { cgroupDriver, cpus, healthcheck, logs, readsFiles: canReadPrivateFiles(machine) });
     const until = this.#clock.monotonic() + lingerMs;
     for (;;) {
       try {

@@ -61,6 +61,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     ...(found.State.Error ? { error: found.State.Error } : {}),
     ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),
     ...(address === undefined ? {} : { address }),
+    ...(found.HostConfig.NetworkMode === 'host' && { hasHostNetwork: true as const }),
     ...(resolvConf === undefined ? {} : { resolvConf }),
     ...(dns.length === 0 ? {} : { dns }),
     ...(health && { health }),

@@ -6,9 +6,11 @@ import type { Unit } from '#platform/ports.ts';
 import type { DockerStats } from './stats.ts';
 
 /** Never rejects: what can't be read is absent. */
-export async function usageOfContainer({ id, pid }: Unit, stats: DockerStats): Promise<Usage> {
+export async function usageOfContainer({ hasHostNetwork, id, pid }: Unit, stats: DockerStats): Promise<Usage> {
   // The name of the group has the container's id: a process of this machine with the same pid has another one.
   const usage = pid === undefined ? {} : await usageOfCgroup(pid, id);
   if (Object.keys(usage).length === 0) return stats.read(id);
+  // Its counters are those of the whole machine.
+  if (hasHostNetwork) return usage;
   return { ...usage, ...trafficOf(await readKernelFile(`/proc/${pid}/net/dev`)) };
 }

@@ -68,6 +68,7 @@ export class SimulatedPacketFilter {
         this.#subscribers.add(subscriber);
         return { cancel: () => void this.#subscribers.delete(subscriber) };
       },
+      ensureCgroups: (names) => Promise.resolve(new Map(names.map((name) => [name, { path: name, id: '1' }]))),
       isFree: (port) => Promise.resolve(!this.#host.holderOf('0.0.0.0', port)),
       readHosts: () => Promise.resolve(this.hosts),
       writeHosts: (text) => pass('writeHosts', () => void (this.hosts = text)),

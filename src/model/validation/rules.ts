@@ -168,7 +168,7 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
     const path = `$.run.env.${name}`;
     if (name.startsWith('PHOTONCLOUD_')) refuse(path, value, 'reserved', 'is set by the agent; choose another name');
     // A container listens where its image decides. Without a port, the agent sets none.
-    if (abilitiesOf(run).hasOwnNetwork || calledProtocolOf(service) === undefined) continue;
+    if (abilitiesOf(run).isContainer || calledProtocolOf(service) === undefined) continue;
     const extra = extraPortsOf(service).find(({ port }) => name === `PORT_${port}`);
     if ((name === 'PORT' || extra) && value !== String((extra ?? run).host_port))
       refuse(path, value, 'reserved', 'is set by the agent to the port that the app listens on; leave it out');

@@ -34,6 +34,7 @@ export function checkStartable(service: Service): Problem[] {
   if (!run) return problems;
   checkTexts(run, health, refuse);
   if (abilitiesOf(run).isContainer) checkContainer(service, run, refuse);
+  if (run.network === 'host') checkHostNetwork(service, run, refuse);
   return problems;
 }
 
@@ -81,6 +82,8 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     if (hard !== undefined && hard !== -1 && (soft === -1 || soft > hard))
       refuse(`$.run.ulimits[${at}].soft`, soft, `must not be above hard (${hard}); found ${soft}`);
   }
+  if (run.privileged && run.sandbox?.strict)
+    refuse('$.run.privileged', true, 'gives all capabilities, and sandbox.strict drops them; leave out one of both');
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < leastMemory)
     refuse('$.resources.memory_bytes', memory, `must be at least ${leastMemory} for a container; found ${memory}`);
@@ -91,6 +94,21 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
       update.order,
       `must not be start-first with the writable volume ${volume.source}: the old and the new instance would write to it at the same time; leave it out`,
     );
+}
+
+/** Docker changes nothing in the machine's network, and forwards no port there. */
+function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service, run: Run, refuse: Refuse): void {
+  if (run.ipv6) refuse('$.run.ipv6', true, "is for a bridge, and with network host the app has the machine's addresses; leave it out");
+  for (const [name, value] of Object.entries(run.sysctls ?? {})) {
+    if (name.startsWith('net.'))
+      refuse(childPath('$.run.sysctls', name), value, 'would change the whole machine with network host; set it on the machine instead');
+  }
+  const all = [{ path: '$.run', port: ports[protocol], fixed: run.host_port }];
+  all.push(...extra.map(({ host_port: fixed, port }, at) => ({ path: `$.extra_ports[${at}]`, port, fixed })));
+  for (const { fixed, path, port } of all) {
+    if (fixed !== undefined && port !== undefined && fixed !== port)
+      refuse(`${path}.host_port`, fixed, `must be ${port} or absent: with network host the app listens on the machine; found ${fixed}`);
+  }
 }
 
 const name = '[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*';

@@ -92,7 +92,7 @@ function partsOf(access: string): [string, string] {
     case 'network':
       return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
     case 'pid':
-      return ["the machine's processes", 'sees them all with their arguments, and ends those of its user'];
+      return ["the machine's processes", 'sees and ends them all, and reads the files and keys of other services'];
     default:
       return ['a privileged container', fullControl];
   }

@@ -2,9 +2,9 @@
 // and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
-import { hostPortsOf } from '#model/defaults.ts';
+import { hostPortsOf, type PortsSpec } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, ExtraPort, NodePolicy, Run } from '#model/generated.ts';
+import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
 import { hostAccessOf, isWithin, normalizePath, parseAccess } from './host-access.ts';
@@ -16,7 +16,7 @@ export interface PolicyRefusal {
 }
 
 /** The part of an assignment that a policy may refuse. */
-export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & { extra_ports?: readonly ExtraPort[] };
+export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & PortsSpec;
 
 /** Returns the first value that it refuses. */
 type Rule<Allowed> = (allowed: Allowed, run: Run, request: PolicyRequest) => string | undefined;

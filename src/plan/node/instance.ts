@@ -2,7 +2,8 @@
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
 // (`stop_after_s`, `health.restart_after_s`). An unreachable engine causes no step. A leaving unit is drained before it is stopped. No
 // instance waits for another one.
-import { areNamesUnproven, isFilterPending, isSidecarPending } from './packet-filter/packet-filter.ts';
+import { areNamesUnproven, isFilterPending, isHostFilterPending, isSidecarPending, tableOf } from './packet-filter/packet-filter.ts';
+import { cgroupNameOf } from './packet-filter/host-network.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
@@ -216,14 +217,16 @@ function isBroken({ snapshot, work }: Position): boolean {
  * and for a sidecar that answers its first DNS query.
  */
 function startGate(at: Position): Reason | undefined {
-  const { driver, snapshot, work } = at;
-  const network = abilitiesOf({ driver }).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
+  const { snapshot, work } = at;
+  const { run = {} } = work.assignment;
+  const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
+  if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
   const certificate = snapshot.mesh.certificates.get(service);
   if (!certificate || certificate.state === 'expired') return reasonOf('certificate_pending', { service });
-  if (network && isSidecarPending(snapshot, network)) return reasonOf('sidecar_pending');
+  if ((network?.bridge !== undefined || run.network === 'host') && isSidecarPending(snapshot, service)) return reasonOf('sidecar_pending');
   return taskGate(snapshot, work.assignment);
 }
 
@@ -231,7 +234,7 @@ function stepsTowardsUnit(at: Position): Steps {
   const { snapshot, work, blocked } = at;
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
-  const { hasImage, hasOwnNetwork, usesMachineUsers } = abilitiesOf(run);
+  const { hasImage, hasOwnNetwork, isContainer, usesMachineUsers } = abilitiesOf(run);
   if (usesMachineUsers && snapshot.processUsers && run.user === undefined) return blocked(reasonOf('users_used_up'));
   const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
   const actions: NodeAction[] = [];
@@ -240,7 +243,7 @@ function stepsTowardsUnit(at: Position): Steps {
     if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
     if (!snapshot.images.has(image)) actions.push({ ...about(at), kind: 'ensure_image', image, reason: `runs ${image}` });
   }
-  if (hasOwnNetwork && (!network || areNamesUnproven(snapshot) || isResolvConfPending(snapshot))) {
+  if ((hasOwnNetwork && !network) || (isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot)))) {
     const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
     return { ...waits, actions };
   }
@@ -287,20 +290,20 @@ function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
 
 function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<string, string> {
   const { app, extra_ports: extra = [], run } = assignment;
-  const { hasOwnNetwork } = abilitiesOf(run ?? {});
-  const port = hasOwnNetwork ? app?.container_port : app?.port;
+  const { isContainer } = abilitiesOf(run ?? {});
+  const port = isContainer ? app?.container_port : app?.port;
   // An image may use PORT for another of its ports.
-  const ownPort = hasOwnNetwork ? run?.env?.['PORT'] : undefined;
+  const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
-    ...(app && !hasOwnNetwork && listens(assignment) ? { HOST: app.addr } : {}),
+    ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
     // Many programs fail without a home directory, and a user that the agent chose has no entry in /etc/passwd.
     ...(run?.user === undefined && /^\d/.test(userOf(snapshot.processUsers, assignment) ?? '') ? { HOME: '/' } : {}),
     ...run?.env,
     ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
     // A container listens where its image decides.
-    ...Object.fromEntries((hasOwnNetwork ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
+    ...Object.fromEntries((isContainer ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
     ...taskEnvironment(assignment),
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
@@ -312,7 +315,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
 /** The extra ports of an app that callers reach at a port of this machine. */
 function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network: UnitNetwork | undefined): PublishedPort[] {
   const { app, extra_ports: extra = [] } = assignment;
-  if (!app) return [];
+  if (!app || assignment.run?.network === 'host') return [];
   const { hasOwnNetwork } = abilitiesOf(assignment.run ?? {});
   return extra
     .filter(({ host_port: fixed }) => !hasOwnNetwork || isPublished(snapshot, assignment, network, fixed))
@@ -326,6 +329,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
   const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
   const check = schedulesChecks ? checkOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
+  const isOnHost = run.network === 'host';
   return {
     labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
     ...(image !== undefined && hasImage && { image }),
@@ -338,14 +342,16 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     volumes: run.volumes.map(({ source, target, read_only }) => ({ source, target, readOnly: read_only })),
     ...(app &&
       listens(assignment) &&
+      !isOnHost &&
       (!hasOwnNetwork || isPublished(snapshot, assignment, network, run.host_port)) && {
         publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
       }),
     ...(extra.length > 0 && { publishExtra: extra }),
     ...(network && { network: network.name }),
+    ...(isOnHost && { cgroup: cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service) }),
     ...(network && memory.address !== undefined && { address: memory.address }),
     // The sidecar answers only services that it knows.
-    ...(network?.bridge !== undefined && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
+    ...((isOnHost || network?.bridge !== undefined) && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
     ...(resources?.cpu_millicores !== undefined && { cpuMillicores: resources.cpu_millicores }),
     ...(resources?.memory_bytes !== undefined && { memoryBytes: resources.memory_bytes }),
     ...(run.stop_signal && { stopSignal: run.stop_signal }),

@@ -7,7 +7,7 @@ import { appEndpoint, extraEndpoint } from './containers/address.ts';
 import { isEnding, isLeaving, type LocalInstance, type Steps } from './local-instances.ts';
 import { stringify } from 'smol-toml';
 import { calledName, parseCalledName } from '#model/address.ts';
-import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
+import { appAbilitiesOf } from '#model/drivers.ts';
 import { networkDriverOf } from './engines.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { explain, type Reason, reasonOf } from '#model/reasons.ts';
@@ -152,7 +152,7 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const driver = networkDriverOf(snapshot);
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
   if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known) return steps;
-  const onBridges = work.filter((one) => driverOf(one.assignment) === driver);
+  const onBridges = work.filter((one) => appAbilitiesOf(one.assignment)?.hasOwnNetwork);
   const desired = new Set<string>();
   for (const one of onBridges) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
   const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);

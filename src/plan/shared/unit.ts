@@ -54,6 +54,8 @@ export interface Unit {
    * A container's address on its service's bridge, also while it is stopped if the address is fixed; absent if this machine can't reach it.
    */
   address?: string;
+  /** Set if the container is on the machine's network. */
+  hasHostNetwork?: true;
   /** The file that the container has as /etc/resolv.conf; absent if the engine writes one. */
   resolvConf?: string;
   /** The container's DNS servers, if the agent chose them when it created the container. */
@@ -96,6 +98,8 @@ export interface UnitSpec {
   publishExtra?: PublishedPort[];
   /** Name of the service's network; only with `hasOwnNetwork`. */
   network?: string;
+  /** The cgroup by which the packet filter knows a container on the machine's network. */
+  cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;
   /** DNS servers of the container; those of the machine if absent. */

@@ -19,7 +19,7 @@ export function tunnelTarget(work: ReachedApp, port: number | undefined, listene
   if (port === undefined || port === work.assignment.app?.container_port) return { host, port: app.port };
   const extra = work.assignment.extra_ports?.find((one) => one.port === port);
   if (extra) return { host, port: extraEndpoint(app, extra).port };
-  if (container !== undefined) return container === 'own' ? { host, port } : undefined;
+  if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
   const found = listeners().find((one) => one.port === port);
   return found && { host: wildcards.includes(found.address) ? host : found.address, port };
 }

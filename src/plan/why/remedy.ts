@@ -105,7 +105,8 @@ function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSea
   const [first] = missing;
   if (!first) return 'free a port on a node, add a node, or widen the port_range of a node';
   const extra = hostPortsOf(request).includes(first.port) ? 'its host_port in extra_ports' : 'the bind of the upstream';
-  const field = first.port === run.host_port ? 'run.host_port' : extra;
+  const isOwn = run.network === 'host' && hostPortsOf(request).includes(first.port);
+  const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
   const others = `add a node, or change ${field}: ${editCommand('service', service)}`;
   const { user, use, port } = missing.find((one) => one.user) ?? first;
   if (!user) return `free port ${port} on a node, ${others}`;

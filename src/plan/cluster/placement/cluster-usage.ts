@@ -2,7 +2,6 @@
 // Guarantees: evaluated only if something is placed or allocated. The changes of a plan can be reverted, and the usage of a single service
 // can be replaced, so that the next plan costs only as much as has changed (usage-cache.ts).
 import { calledName } from '#model/address.ts';
-import { driverOf } from '#model/drivers.ts';
 import { appAddrOf, portRangeOf } from '#model/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
@@ -125,7 +124,7 @@ export class ClusterUsage {
     const use = this.#uses.get(record.node_id);
     if (!use) return eachPort(record, (addr, port) => this.#addUnknown(tables, record.node_id, addr, port));
     countAssignment(use, record, 1);
-    shareLocal(use, record.service, record.mesh, [localAddressOf(use, record.service, driverOf(record))]);
+    shareLocal(use, record.service, record.mesh, [localAddressOf(use, record.service, record.run)]);
   }
 
   /** An instance without a valid assignment (no agent, not adopted yet, broken) still uses its ports. */

@@ -1,10 +1,9 @@
 // Explains why a node can't run one more instance of a service, and what uses its ports.
 import type { Assignment, Node } from '#model/generated.ts';
-import { driverOf } from '#model/drivers.ts';
 import { sentenceOf } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
-import { localAddressOf, type NodeUse } from './node-usage.ts';
+import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';
 import type { PlacementRequest } from './request.ts';
 
 /** Why the filter refuses the node, as a sentence. */
@@ -32,9 +31,11 @@ export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at
 
 function useText(record: Assignment, node: Node, { addr, port }: PortAt): string | undefined {
   const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
-  if (app?.addr === addr && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;
-  if (mesh.bind?.addr === addr && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port)) return `the sidecar of ${id}`;
-  if (localAddressOf({ node }, service, driverOf(record)) !== addr) return undefined;
+  const meets = (other: string | undefined): boolean => other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
+  if (meets(app && heldAddressOf(record.run, app.addr)) && app && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;
+  if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port))
+    return `the sidecar of ${id}`;
+  if (!meets(localAddressOf({ node }, service, record.run))) return undefined;
   if (mesh.control === port) return `the sidecar of ${service}`;
   return (mesh.upstreams ?? []).some(({ bind }) => bind === port) ? `an upstream of ${service}` : undefined;
 }

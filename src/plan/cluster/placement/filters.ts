@@ -8,7 +8,7 @@ import type { DriverName, Node, Service } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
-import { type Fleet, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
+import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
 
@@ -176,8 +176,11 @@ export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverNa
 }
 
 /** Why the node's own policy refuses an instance. Without a report, the node passes. */
-export function refusalBy({ policy = {} }: Pick<Node, 'policy'>, { extra_ports = [], run }: PolicyRequest): PolicyRefusal | undefined {
-  return policyRefusal(policy, { extra_ports, ...(run && { run }) });
+export function refusalBy(
+  { policy = {} }: Pick<Node, 'policy'>,
+  { image_digest: _digest, ...request }: PolicyRequest,
+): PolicyRefusal | undefined {
+  return policyRefusal(policy, request);
 }
 
 /** Whether the roles and labels of a node match a service. */
@@ -203,20 +206,20 @@ function meetsConstraints({ constraints }: Placement, { labels = {} }: Node): bo
 
 /** The first fixed port of an instance that is in use on a node. */
 export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | undefined {
-  const { driver, meshMode, service, upstreams } = request;
-  const appAddr = meshMode === 'none' ? use.node.ip : appAddrOf(use.node);
+  const { meshMode, run, service, upstreams } = request;
+  const appAddr = heldAddressOf(run, meshMode === 'none' ? use.node.ip : appAddrOf(use.node));
   const taken = hostPortsOf(request).find((port) => !use.ports.isFree(appAddr, port));
   if (taken !== undefined) return { addr: appAddr, port: taken };
-  const addr = localAddressOf(use, service, driver);
+  const addr = localAddressOf(use, service, run);
   const bind = upstreams.find((upstream) => upstream.bind !== undefined && !mayShare(use, service, addr, upstream.bind))?.bind;
   return bind === undefined ? undefined : { addr, port: bind };
 }
 
 /** How many ports must be allocated. The instances of a service on one node share the ports for its calls. */
-function portsNeeded(use: NodeUse, { driver, meshMode, ownPorts, service, upstreams }: PlacementRequest): number {
+function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams }: PlacementRequest): number {
   if (meshMode === 'none') return ownPorts;
   const shared = use.shared.get(service);
-  const addr = localAddressOf(use, service, driver);
+  const addr = localAddressOf(use, service, run);
   const isMissing = (port: number | undefined): boolean => port === undefined || !mayShare(use, service, addr, port);
   const missing = upstreams.filter((called) => called.bind === undefined && isMissing(shared?.upstreams.get(calledName(called))));
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;

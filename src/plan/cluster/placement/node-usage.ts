@@ -2,7 +2,7 @@
 // Guarantees: updated with each decision of a plan, so that two decisions never use the same port or the same memory.
 import { appAddrOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, DriverName, Node, Resources } from '#model/generated.ts';
+import type { Assignment, Node, Resources, Run } from '#model/generated.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { MachinePorts, PortRange } from './ports.ts';
@@ -45,11 +45,16 @@ export interface Fleet {
 }
 
 /**
- * Identifies the address of a service's local ports: its containers have their own bridge, and processes share the address of the node's
- * apps.
+ * Identifies the address of a service's local ports: its containers have their own bridge, and others share the address of the node's
+ * apps. `run`: undefined if the agent does not run the app.
  */
-export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, driver: DriverName | undefined): string {
-  return driver && abilitiesOf({ driver }).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
+export function localAddressOf({ node }: Pick<NodeUse, 'node'>, service: string, run: Run | undefined): string {
+  return run && abilitiesOf(run).hasOwnNetwork ? bridgeAddressOf({ node }, service) : appAddrOf(node);
+}
+
+/** Where an app uses its ports, if it is reached at `addr`. A container on the machine's network may listen on all addresses. */
+export function heldAddressOf(run: Run | undefined, addr: string): string {
+  return run?.network === 'host' ? '0.0.0.0' : addr;
 }
 
 /** A placeholder for the address of a service's bridge, which only the node knows. */
@@ -106,12 +111,17 @@ export function countIn(use: NodeUse, service: string, resources: Resources | un
 }
 
 /** Takes what only this assignment uses; with sign -1, releases it. */
-export function countAssignment(use: NodeUse, { app, extra_ports: extra = [], mesh, resources, service }: Assignment, sign: 1 | -1): void {
+export function countAssignment(
+  use: NodeUse,
+  { app, extra_ports: extra = [], mesh, resources, run, service }: Assignment,
+  sign: 1 | -1,
+): void {
   const change = sign === 1 ? 'take' : 'release';
   if (app) {
     countIn(use, service, resources, sign);
-    use.ports[change](app.addr, app.port);
-    for (const { app_port: port } of extra) use.ports[change](app.addr, port);
+    const addr = heldAddressOf(run, app.addr);
+    use.ports[change](addr, app.port);
+    for (const { app_port: port } of extra) use.ports[change](addr, port);
   }
   for (const { mesh_port: port } of extra) if (port !== undefined) use.ports[change](use.node.ip, port);
   if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);

@@ -174,7 +174,15 @@ export class Placer {
 
   #orderFor(request: PlacementRequest): Order {
     const { resources, meshMode, ownPorts, upstreams } = request;
-    const wants = JSON.stringify([resources.cpu_millicores, resources.memory_bytes, hostPortsOf(request), meshMode, ownPorts, upstreams]);
+    const wants = JSON.stringify([
+      resources.cpu_millicores,
+      resources.memory_bytes,
+      hostPortsOf(request),
+      request.run.network,
+      meshMode,
+      ownPorts,
+      upstreams,
+    ]);
     const { releases } = this.#fleet;
     if (this.#order?.wants === wants && this.#order.releases === releases) {
       if (this.#taken) this.#order.heaps.get(this.#taken.staying.group)?.push(this.#taken);

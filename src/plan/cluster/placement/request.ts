@@ -4,7 +4,7 @@ import { driverOfRun } from '#model/drivers.ts';
 import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
 
 /** The input of the placer for one instance. */
-export interface PlacementRequest {
+export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' | 'protocol'> {
   service: string;
   slot: number;
   driver: DriverName;
@@ -40,6 +40,8 @@ export function requestOf(
     slot,
     driver: driverOfRun(run),
     run,
+    ports: spec.ports,
+    protocol: spec.protocol,
     placement: service.placement ?? {},
     resources,
     extra_ports,

@@ -3,21 +3,31 @@
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar and the recorded image digest may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { calledName } from '#model/address.ts';
-import { abilitiesOf, driverOf } from '#model/drivers.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import {
   appAddrOf,
   calledProtocolOf,
   drainOf,
   extraPortsOf,
+  fixedPortsOf,
+  type PortsSpec,
   healthOf,
   healthOfRevision,
   meshModeOf,
   type ResolvedExtraPort,
   resolveRun,
 } from '#model/defaults.ts';
-import type { Assignment, DriverName, InstancePort, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
-import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from '#plan/cluster/placement/node-usage.ts';
+import {
+  heldAddressOf,
+  holdShared,
+  localAddressOf,
+  mayShare,
+  type NodeUse,
+  type SharedPorts,
+  sharedPorts,
+} from '#plan/cluster/placement/node-usage.ts';
 
 export type RevisionSpec = ServiceRevision['spec'];
 
@@ -57,10 +67,10 @@ export type OwnPorts = Pick<ServiceInstance, 'port' | 'mesh_port' | 'extra_ports
 export function takePorts(
   use: NodeUse,
   service: Service,
-  { extra_ports, run }: Pick<RevisionSpec, 'extra_ports' | 'run'>,
+  spec: PortsSpec & Pick<RevisionSpec, 'extra_ports' | 'run'>,
 ): OwnPorts | undefined {
-  const extra = extraPortsOf({ ...(extra_ports && { extra_ports }) });
-  const [main, ...others] = takePairs(use, service, [run, ...extra]) ?? [];
+  const extra = extraPortsOf(spec);
+  const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
   return main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) };
 }
 
@@ -70,7 +80,11 @@ export function takeExtraPorts(
   service: Service,
   ports: readonly ResolvedExtraPort[],
 ): Pick<ServiceInstance, 'extra_ports'> | undefined {
-  const pairs = takePairs(use, service, ports);
+  const pairs = takePairs(
+    use,
+    service,
+    ports.map((one) => one.host_port),
+  );
   return pairs && withPairs(ports, pairs);
 }
 
@@ -88,11 +102,11 @@ function withPairs(ports: readonly ResolvedExtraPort[], pairs: readonly Pair[]):
 }
 
 /** Fixed ports are taken first, so that none of them is allocated for another port of the instance. */
-function takePairs(use: NodeUse, service: Service, ports: readonly { host_port?: number }[]): Pair[] | undefined {
-  const appAddr = appAddressOf(use, meshModeOf(service));
-  for (const { host_port: port } of ports) if (port !== undefined) use.ports.take(appAddr, port);
+function takePairs(use: NodeUse, service: Service, ports: readonly (number | undefined)[], run?: Run): Pair[] | undefined {
+  const appAddr = heldAddressOf(run, appAddressOf(use, meshModeOf(service)));
+  for (const port of ports) if (port !== undefined) use.ports.take(appAddr, port);
   const pairs: Pair[] = [];
-  for (const { host_port: port } of ports) {
+  for (const port of ports) {
     const app = port ?? use.ports.allocate(appAddr, use.range);
     const mesh = meshModeOf(service) === 'none' ? undefined : use.ports.allocate(use.node.ip, use.range);
     if (app === undefined || (mesh === undefined && meshModeOf(service) !== 'none')) return undefined;
@@ -128,7 +142,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     ...(protocol !== undefined && { protocol }),
     app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: containerPort ?? instance.port },
     ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
-    mesh: meshOf(use, service, instance.mesh_port, run.driver),
+    mesh: meshOf(use, service, instance.mesh_port, run),
     ...endingOf(service),
   };
 }
@@ -169,10 +183,10 @@ export function meshOf(
   use: NodeUse,
   service: Pick<Service, 'name' | 'mesh_mode' | 'upstreams'>,
   meshPort: number | undefined,
-  driver: DriverName | undefined,
+  run: Run | undefined,
 ): Assignment['mesh'] {
   if (meshModeOf(service) === 'none') return { mode: 'none' };
-  const addr = localAddressOf(use, service.name, driver);
+  const addr = localAddressOf(use, service.name, run);
   const shared = sharedPorts(use, service.name);
   if (shared.control === undefined || use.ports.isAvoided(shared.control))
     shared.control = allocateShared(use, shared, addr) ?? shared.control;
@@ -233,7 +247,7 @@ export function refreshed(use: NodeUse, service: Service, assignment: Assignment
     ...(assignment.managed && endingOf(service)),
     drain_s: drainOf(service),
     health: healthNow(service, assignment),
-    mesh: meshOf(use, service, assignment.mesh.bind?.port, driverOf(assignment)),
+    mesh: meshOf(use, service, assignment.mesh.bind?.port, assignment.run),
   };
   if (next.image_digest === undefined && imageDigest !== undefined) next.image_digest = imageDigest;
   return next;

@@ -120,8 +120,8 @@ export function isPublished(
 export interface AppEndpoint {
   addr: string;
   port: number;
-  /** How a container is reached: at its own address, or through the engine's proxy. */
-  container?: 'own' | 'published';
+  /** How a container is reached: at its own address, through the engine's proxy, or on the machine's network. */
+  container?: 'own' | 'published' | 'host';
 }
 
 /** The same for an extra port. */
@@ -142,6 +142,7 @@ export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: 
   const { app } = assignment;
   if (!app) return undefined;
   const { addr, port, container_port: inside } = app;
+  if (assignment.run?.network === 'host') return { addr, port, container: 'host' };
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork) return { addr, port };
   const container = unit.known ? unit.value : undefined;
   const address = container ? container.address : memory.address;

@@ -59,6 +59,10 @@ function specOf(given: Given, run: Run = {}): UnitSpec | undefined {
 
 const current = resolvConfOf('10.211.0.1', 'search corp.example\n');
 
+test("if the file leads to Docker's server, the servers of the machine follow it, for containers on the machine's network", () => {
+  assert.match(resolvConfOf('127.0.0.11', 'nameserver 10.0.0.2\n'), /^nameserver 127.0.0.11\nnameserver 10.0.0.2\n/);
+});
+
 test('search domains and options are those of the machine; names of services come before the search domains', () => {
   const rest = (machine: string): string[] => resolvConfOf('10.211.0.1', machine).trimEnd().split('\n').slice(1);
   assert.equal(resolvConfOf('10.211.0.1', ''), 'nameserver 10.211.0.1\noptions ndots:0\n');

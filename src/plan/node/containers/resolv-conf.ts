@@ -39,23 +39,28 @@ function serverOf({ names, packetFilter }: Seen): string | undefined {
 
 /** As Docker writes it on a bridge: with the search domains and options of the machine's own file, `machine`. */
 export function resolvConfOf(server: string, machine: string): string {
-  const search = lastOf('search', machine);
-  const options = lastOf('options', machine);
+  const search = linesOf('search', machine).at(-1) ?? [];
+  const options = linesOf('options', machine).at(-1) ?? [];
   // Otherwise the name of a service would first be looked up in the search domains.
   if (!options.some((option) => /^ndots:\d+$/.test(option))) options.push('ndots:0');
-  const lines = [`nameserver ${server}`, ...(['', '.'].includes(search.join(' ')) ? [] : [`search ${search.join(' ')}`])];
+  // A container on the machine's network has no server of Docker, and goes on to those of the machine.
+  const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
+  const lines = [
+    ...servers.map((one) => `nameserver ${one}`),
+    ...(['', '.'].includes(search.join(' ')) ? [] : [`search ${search.join(' ')}`]),
+  ];
   return `${[...lines, `options ${options.join(' ')}`].join('\n')}\n`;
 }
 
-/** The words of the last line with this keyword, without comments. */
-function lastOf(keyword: string, text: string): string[] {
+/** The words of each line with this keyword, without comments. */
+function linesOf(keyword: string, text: string): string[][] {
   const lines = text.split('\n').map((line) =>
     line
       .replace(/[#;].*/, '')
       .trim()
       .split(/\s+/),
   );
-  return lines.findLast(([first]) => first === keyword)?.slice(1) ?? [];
+  return lines.filter(([first]) => first === keyword).map((words) => words.slice(1));
 }
 
 /** Whether new containers must wait for the file. If it can't be written, they use Docker's server. */
@@ -86,7 +91,8 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
     const { instance_id: id, run = {}, service } = assignment;
     const unit = units.find(({ labels }) => labels.service === service && labels.instance === id);
     if (unit?.state !== 'running' || unit.resolvConf !== undefined || unit.dns?.includes(names.dns)) return false;
-    return networkOf(snapshot, service)?.bridge !== undefined && needsMesh(snapshot, assignment) && !hasOwn(run);
+    const isHere = run.network === 'host' || networkOf(snapshot, service)?.bridge !== undefined;
+    return isHere && needsMesh(snapshot, assignment) && !hasOwn(run);
   };
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }

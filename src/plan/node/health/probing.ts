@@ -83,6 +83,15 @@ export function misplacedProcess({ addr, port }: Pick<ProbeTarget, 'addr' | 'por
   return `it listens on ${portsOf(seen).join(', ')}, not on $PORT (${port}); ${remedy}`;
 }
 
+/** The same for a container on the machine's network. `seen`: listeners of its processes. */
+export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port'>, seen: readonly Listener[]): string | undefined {
+  const here = seen.filter((one) => one.port === port);
+  const [first] = here;
+  if (!first) return misplacedListener(port, seen);
+  if (here.some(({ address }) => [addr, '0.0.0.0', '::'].includes(address))) return undefined;
+  return `it listens on ${hostPort(first.address, port)}, not on ${addr}; have it listen there, or on 0.0.0.0`;
+}
+
 function portsOf(listeners: readonly Listener[]): number[] {
   return [...new Set(listeners.map((one) => one.port))].sort((a, b) => a - b);
 }

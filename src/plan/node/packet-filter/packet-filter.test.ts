@@ -5,7 +5,8 @@ import type { Assignment } from '#model/generated.ts';
 import { assignment, ipv6Network, network, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { planNode } from '#plan/node/node.ts';
-import { filterProblem, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
+import { cgroupNameOf } from './host-network.ts';
+import { filterProblem, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
 const range = '10.211.0.0/16';
@@ -242,4 +243,29 @@ test('names are in the hosts file only while the operator wants them there, and 
   assert.equal(after(named, true), named);
   assert.equal(after(`${named}10.0.0.1 more\n`, false), `${own}10.0.0.1 more\n`);
   assert.equal(after(own, false), own);
+});
+
+test("a container on the machine's network gets no bridge, and starts only after the rules have its cgroup", () => {
+  const name = cgroupNameOf(tableOf(node().clusterId, node().nodeId), 'web');
+  const withId = (id: string): Partial<PacketFilterSnapshot> => ({
+    cgroups: { known: true, value: new Map([[name, { path: name, id }]]) },
+  });
+  const onHost = (mode: 'agent' | 'none'): Partial<NodeSnapshot> => ({
+    assignments: [assignment('web-0', { run: { image: 'app:1', network: 'host' }, mesh: { mode } })],
+    grants: [{ service: 'web', access: ['network'], later_revisions: true }],
+    networks: { known: true, value: [] },
+  });
+  const stepsAfter = (rules: string | undefined) =>
+    planNode(node({ table: 'current', written: { rules: rules ?? '', range }, isLocal: true }, withId('1'), onHost('none')))
+      .actions.map(({ kind }) => kind)
+      .filter((kind) => /_(unit|network)$/.test(kind));
+  assert.deepEqual(stepsAfter(rulesIn(node())), ['create_unit']);
+  assert.deepEqual(stepsAfter(rulesIn(node({}, withId('1'), onHost('none')))), ['create_unit', 'start_unit']);
+
+  const rules = rulesIn(node({}, withId('1'), onHost('agent'))) ?? '';
+  assert.match(rules, /snat ip to 10\.211\.0\.8/);
+  assert.notEqual(rulesIn(node({}, withId('2'), onHost('agent'))), rules, 'a cgroup that was created again needs new rules');
+  const unassigned = rulesIn(node({}, withId('1'))) ?? '';
+  assert.ok(unassigned.includes(`"${name}" goto strangers`) && !unassigned.includes('snat ip to 10.211.0.8'));
+  assert.equal(filterProblem(node({}, { cgroups: { known: false, reason: 'old kernel' } }))?.code, 'isolation_off');
 });

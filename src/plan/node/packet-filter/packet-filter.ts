@@ -2,6 +2,7 @@
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more.
 import { parseCalledName } from '#model/address.ts';
+import { hostPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
 import { knownUnits } from '#plan/node/engines.ts';
 import type { Assignment } from '#model/generated.ts';
@@ -13,6 +14,7 @@ import { userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { controlAddress, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
+import { cgroupNameOf, type HostService } from './host-network.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { type LocalCaller, type NamedPort, type PrivatePort, type SidecarPort, tableText } from './rules.ts';
 import type { PacketFilterSnapshot } from './view.ts';
@@ -61,13 +63,19 @@ export function isFilterPending({ names, packetFilter, waits }: NodeSnapshot, { 
   return !packetFilter.view.value.written?.rules.includes(`"${bridge}"`);
 }
 
+/** Whether a container on the machine's network must not start yet, because no rule has its cgroup: it would count as its user. */
+export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: NodeSnapshot, { run, service }: Assignment): boolean {
+  if (run?.network !== 'host' || !packetFilter?.view.known || !packetFilter.cgroups?.known || waits.has(packetFilterKey)) return false;
+  return !packetFilter.view.value.written?.rules.includes(cgroupNameOf(tableOf(clusterId, nodeId), service));
+}
+
 /**
  * Whether a new container must not start yet, because the sidecar of its service does not answer DNS queries. If that sidecar fails, the
  * node has a condition, and the container starts without names.
  */
-export function isSidecarPending({ mesh, names, waits }: NodeSnapshot, { bridge, service }: UnitNetwork): boolean {
+export function isSidecarPending({ mesh, names, waits }: NodeSnapshot, service: string): boolean {
   // The sidecar of a whole node already runs, and learns of a service while its container is created.
-  if (!names || bridge === undefined || mesh.isolation === 'node' || mesh.served.has(service) || !mesh.processes.known) return false;
+  if (!names || mesh.isolation === 'node' || mesh.served.has(service) || !mesh.processes.known) return false;
   const process = meshProcessOf(mesh.isolation, service);
   const isDown = (mesh.processes.value.get(process)?.failures ?? 0) >= downAfterExits;
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
@@ -83,6 +91,7 @@ export function filterProblem({
   if (!view.known) return reasonOf('isolation_off', { problem: view.reason });
   const failed = waits.get(packetFilterKey);
   if (failed) return reasonOf('isolation_off', { problem: failed.message });
+  if (packetFilter.cgroups?.known === false) return reasonOf('isolation_off', { problem: packetFilter.cgroups.reason });
   return view.value.conflict === undefined ? undefined : reasonOf('names_off', { range, network: view.value.conflict });
 }
 
@@ -147,6 +156,7 @@ function rulesOf(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     sidecarPorts: withSidecar(snapshot).flatMap((one) => sidecarPortsOf(snapshot, one)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
+    hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
     ...(others !== undefined && { namesPort: others }),
   });
 }
@@ -187,10 +197,14 @@ function privatePortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: R
   const uid = uidOf(snapshot, assignment);
   const own = uid !== undefined && users.has(uid) ? { uid } : {};
   // An operator who chose the port wants to reach it.
-  const ports = app ? [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => one.host_port === undefined) : [];
+  const ports =
+    app && run?.network !== 'host'
+      ? [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => one.host_port === undefined)
+      : [];
   const found = ports.map(({ app_port: port }): PrivatePort => ({ address: app?.addr ?? '', port, isApp: true, ...own }));
   // A process that starts as root may continue as any user.
-  const isKnown = processes(snapshot).every((one) => one.service !== service || users.has(uidOf(snapshot, one) ?? 0));
+  const isKnown =
+    run?.network === 'host' || processes(snapshot).every((one) => one.service !== service || users.has(uidOf(snapshot, one) ?? 0));
   return isKnown ? [...found, ...sidecarPortsOf(snapshot, assignment).map((port) => ({ ...port, isApp: false, ...own }))] : found;
 }
 
@@ -200,6 +214,30 @@ function sidecarPortsOf(snapshot: NodeSnapshot, { mesh, service }: Assignment): 
   if (address === undefined) return [];
   const ports = [...(control === undefined ? [] : [portOf(control)]), ...(mesh.upstreams ?? []).map(({ bind }) => bind)];
   return ports.map((port) => ({ address, port }));
+}
+
+/** A cgroup without an assignment stays a stranger: its container may still run. */
+function hostServicesOf(
+  snapshot: NodeSnapshot,
+  { addresses, cgroups }: PacketFilterSnapshot,
+  portOfService: (service: string) => number | undefined,
+): HostService[] {
+  const table = tableOf(snapshot.clusterId, snapshot.nodeId);
+  const onHost = withSidecar(snapshot).filter(({ run }) => run?.network === 'host');
+  const byCgroup = Map.groupBy(onHost, ({ service }) => cgroupNameOf(table, service));
+  return [...(cgroups?.known ? cgroups.value : [])]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, cgroup]) => {
+      const own = byCgroup.get(name) ?? [];
+      const service = own[0]?.service;
+      const [address, namesPort] = service === undefined ? [] : [addresses.get(service), portOfService(service)];
+      return {
+        cgroup,
+        appPorts: own.flatMap((one) => hostPortsOf(one).map((port) => ({ address: one.app?.addr ?? snapshot.appAddr, port }))),
+        sidecarPorts: own.flatMap((one) => sidecarPortsOf(snapshot, one)),
+        ...(address !== undefined && namesPort !== undefined && { caller: { address, namesPort } }),
+      };
+    });
 }
 
 /** Without an address of the service itself, no name leads to it. */

@@ -4,6 +4,7 @@
 // text.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { dnsAddressOf } from '#model/service-range.ts';
+import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 
 /** The bridge of a service. */
 export interface FilteredBridge {
@@ -58,12 +59,14 @@ export interface FilterFacts {
   sidecarPorts: readonly SidecarPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
+  /** Services with containers on the machine's network. */
+  hostServices?: readonly HostService[];
   /** Port of the sidecar that answers processes without a service. */
   namesPort?: number;
 }
 
-/** Rules for names come before those of Docker, which would take connections to its published ports. Those by user come first. */
-const natPriority = { byUser: -103, others: -102, source: 99 };
+/** Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user. */
+const natPriority = { byCgroup: -104, byUser: -103, others: -102, source: 99 };
 /** Users that reach everything: root, the agent and the sidecars. */
 export const trustedUsers = 'trusted_users';
 /** Bit of the packet mark for local packets that may reach no private app. */
@@ -88,8 +91,10 @@ function chain(name: string, hook: string, rules: readonly string[]): string {
 
 const quoted = (name: string): string => `"${name}"`;
 
-function namesPortsOf({ bridges, callers, namesPort }: FilterFacts): number[] {
-  const ports = [...bridges, ...callers, { namesPort }].map((one) => one.namesPort).filter((port) => port !== undefined);
+function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FilterFacts): number[] {
+  const ports = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }]
+    .map((one) => one.namesPort)
+    .filter((port) => port !== undefined);
   return [...new Set(ports)].sort((a, b) => a - b);
 }
 
@@ -212,7 +217,30 @@ function impostorRules(range: string | undefined): string[] {
   ];
 }
 
-function isolationChains({ bridges, range }: FilterFacts): string[] {
+const strangers = 'strangers';
+
+/** What the output chain refuses to a user without a service, but for any user. */
+function strangersChain(): string {
+  const rules = [
+    'oifname @bridges ct status dnat accept',
+    'oifname @bridges reject',
+    'ip daddr @gateways reject',
+    'ip6 daddr @gateways6 reject',
+    'ip daddr . tcp dport @private_ports reject with tcp reset',
+    'ip6 daddr . tcp dport @private_ports6 reject with tcp reset',
+    `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
+  ];
+  return [`  chain ${strangers} {`, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
+}
+
+/** The ports at which `impostorRules` trusts some users. */
+function guardedPorts(range: string | undefined): string[] {
+  const sets = ['sidecar_ports', 'owned_apps'];
+  const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'udp dport @names_ports'];
+  return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
+}
+
+function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarUid = agentUid }: FilterFacts): string[] {
   const open = 'ct state established,related accept';
   return [
     chain('sources', 'filter hook prerouting priority raw', [
@@ -240,6 +268,12 @@ function isolationChains({ bridges, range }: FilterFacts): string[] {
       'ip6 daddr . tcp dport @private_ports6 drop',
       'tcp dport @app_ports socket wildcard 1 drop',
     ]),
+    ...(hostServices.length === 0
+      ? []
+      : [
+          strangersChain(),
+          chain('host_input', 'filter hook input priority -2', [open, ...hostInputRules(hostServices, guardedPorts(range))]),
+        ]),
     chain('forward', 'filter hook forward priority -1', [
       open,
       'iifname . oifname @same_bridge accept',
@@ -251,6 +285,7 @@ function isolationChains({ bridges, range }: FilterFacts): string[] {
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
       open,
+      ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
       'oifname @bridges ct status dnat accept',
       // Packets of the kernel itself have no user, and match none of these.
@@ -266,7 +301,7 @@ function isolationChains({ bridges, range }: FilterFacts): string[] {
 }
 
 function nameChains(facts: FilterFacts, range: string): string[] {
-  const { bridges, callers, extraPorts, namesPort } = facts;
+  const { bridges, callers, extraPorts, hostServices = [], namesPort } = facts;
   const dns = dnsAddressOf(range);
   const towards = (port: number, from = ''): string[] => [
     `${from}ip daddr ${dns} udp dport 53 dnat to :${port}`,
@@ -288,8 +323,13 @@ function nameChains(facts: FilterFacts, range: string): string[] {
       `nat hook output priority ${natPriority.byUser}`,
       known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `)),
     ),
+    chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
+      ...hostMarkRules(hostServices, range),
+      ...hostServices.flatMap(({ caller, cgroup }) => (caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `) : [])),
+    ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [
+      ...hostSourceRules(hostServices, accepted),
       ...(known.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),
       `${accepted} snat ip to 127.0.0.1`,
     ]),

@@ -12,6 +12,14 @@ export interface FilterView {
   conflict?: string;
 }
 
+/** A cgroup of version 2. */
+export interface Cgroup {
+  /** Below /sys/fs/cgroup. */
+  path: string;
+  /** Changes if the cgroup is created again. */
+  id: string;
+}
+
 /** Everything that `planPacketFilter` reads besides the instances. */
 export interface PacketFilterSnapshot {
   /** Unknown if this agent may not read it, or has no `nft`. */
@@ -23,6 +31,8 @@ export interface PacketFilterSnapshot {
   sidecarUid?: number;
   /** Users of processes: `run.user` → uid. */
   users: ReadonlyMap<string, number>;
+  /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
+  cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
   /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
   addresses: ReadonlyMap<string, string>;
   /** Port for names of each sidecar process. */

@@ -1,0 +1,52 @@
+// The cgroups by which the packet filter knows containers on the machine's network. They are in the hierarchy of version 2, which
+// machines with controllers of version 1 have too.
+// Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the machine's next boot.
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import { cgroupPrefixOf, inCgroup } from '#plan/node/packet-filter/host-network.ts';
+import type { Cgroup } from '#plan/node/packet-filter/view.ts';
+import { runTool } from '#platform/system/exec.ts';
+
+/** `nft` reads paths from here. */
+const mounts = '/sys/fs/cgroup';
+const unsupported = (why: string): PhotonError =>
+  new PhotonError('filter_failed', `could not tell containers on the machine's network from root: ${why}`);
+
+/** The cgroups of one table. */
+export class FilterCgroups {
+  readonly #prefix: string;
+  readonly #hierarchy = ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
+  #isSupported = false;
+
+  constructor(table: string) {
+    this.#prefix = cgroupPrefixOf(table);
+  }
+
+  /** Creates these cgroups, and returns all of this table by name. Rejects if the packet filter can't use them. */
+  async ensure(names: readonly string[]): Promise<Map<string, Cgroup>> {
+    const hierarchy = this.#hierarchy;
+    if (hierarchy === undefined) {
+      if (names.length === 0) return new Map();
+      throw unsupported(`no cgroups of version 2 are mounted at ${mounts}`);
+    }
+    for (const name of names) await mkdir(join(mounts, hierarchy, name), { recursive: true });
+    const found = new Map<string, Cgroup>();
+    for (const name of (await readdir(join(mounts, hierarchy))).filter((one) => one.startsWith(this.#prefix))) {
+      const path = join(hierarchy, name);
+      await this.#checkSupport(path);
+      found.set(name, { path, id: String((await stat(join(mounts, path), { bigint: true })).ino) });
+    }
+    return found;
+  }
+
+  /** A kernel that refuses one rule refuses the whole table. */
+  async #checkSupport(path: string): Promise<void> {
+    if (this.#isSupported) return;
+    const script = `table inet ${this.#prefix} { chain check { type filter hook output priority 0; ${inCgroup({ path })} accept; }; }\n`;
+    const { status, error } = await runTool('nft', ['--check', '-f', '-'], script);
+    if (status !== 0) throw unsupported(`that needs Linux 5.13 and nftables 0.9.9, and nft answered: ${error.trim().split('\n')[0]}`);
+    this.#isSupported = true;
+  }
+}

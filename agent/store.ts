@@ -13,6 +13,7 @@ import { NodeIdentity, noteRefused } from './identity/node-certificate.ts';
 import { TrustBundle } from './identity/trust-bundle.ts';
 import { readStorePlace, writeStorePlace } from './state/persisted-state.ts';
 import type { AgentInterfaces } from './interfaces.ts';
+import { withWriteBudget } from './write-budget.ts';
 
 /** `controllers`: the controllers to ask for the store's endpoints; absent: none. */
 export async function openOwnStore(
@@ -40,7 +41,7 @@ export async function openOwnStore(
     log,
   });
   const store = openEtcd({ ...storeOptions(cluster.endpoints, cluster, tls), ...discovery.connection(), identity: shown });
-  return { store, storeEndpoints: () => discovery.endpoints };
+  return { store: withWriteBudget(store, systemClock), storeEndpoints: () => discovery.endpoints };
 }
 
 /**

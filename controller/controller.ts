@@ -33,6 +33,7 @@ import { Applier } from './apply.ts';
 import { copyReports, type CopyPorts } from './copy-reports.ts';
 import { startCompaction } from './maintenance/compaction.ts';
 import { EventBound } from './maintenance/event-limit.ts';
+import { NodeShares, type NodeUsers } from './maintenance/node-shares.ts';
 import { ImageDigests } from './image-digests.ts';
 import { HistoryWriter } from './maintenance/store-history.ts';
 import { StoreIdentity } from './store/known-store.ts';
@@ -50,6 +51,8 @@ export interface ControllerPorts {
   network?: NodeNetwork;
   /** Records revoked certificates and moved nodes. */
   audit?: AuditChain;
+  /** Without them, no node is suspended. */
+  users?: NodeUsers;
 }
 
 export interface ControllerConfig {
@@ -62,8 +65,6 @@ export interface ControllerConfig {
   identityFile?: string;
   /** For metrics. */
   observer?: ControllerObserver;
-  /** Called with all nodes in each pass of the leader, including nodes with broken records. */
-  onNodes?: (nodeIds: readonly string[]) => void;
   /** Called with the reason when the controller stops trusting the store, and with undefined when it trusts it again. */
   onTrust?: (refusal: StoreRefusal | undefined) => void;
 }
@@ -124,6 +125,7 @@ class ClusterController implements Controller {
   readonly #compaction: { stop(): void };
   readonly #events: EventRecorder;
   readonly #eventBound: EventBound;
+  readonly #shares: NodeShares;
   readonly #images: ImageDigests | undefined;
   readonly #planCache = new PlanCache();
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
@@ -174,6 +176,7 @@ class ClusterController implements Controller {
       }),
       events: this.#events,
       view: this.#view,
+      copied: new Map(),
       current: (key) => this.#mirror.get(key),
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),
     };
@@ -185,6 +188,11 @@ class ClusterController implements Controller {
       if (this.#view.apply(changes)) this.#runner.mark('records');
     };
     this.#mirror.onChange((changes) => retryOnce('record', () => take(changes)));
+    this.#shares = new NodeShares({ ...ports, users: ports.users, tables: this.#view.tables, onChange: () => this.#runner.mark('users') });
+    this.#mirror.onChange((changes) => {
+      // A node can fill the store within seconds, so its permission does not wait for a pass.
+      if (this.#shares.apply(changes) && this.leads() && this.#knowsCluster()) this.#shares.syncUsers();
+    });
     this.ready = this.#mirror.ready;
     this.#election = this.#campaign();
     this.#compaction = startCompaction({ store, clock, random, log, revision: () => this.#mirror.revision, leads: () => this.leads() });
@@ -242,12 +250,16 @@ class ClusterController implements Controller {
   }
 
   neededImages(images: readonly string[]): string[] | undefined {
-    // The last pass may have seen another store.
-    if (this.#mirror.state() !== 'live' || !this.#trustsStore() || !this.#view.isComplete) return undefined;
+    if (!this.#knowsCluster()) return undefined;
     const { tables } = this.#view;
     if (this.#needed?.changes !== tables.changes) this.#needed = { changes: tables.changes, images: neededImages(tables) };
     const { images: needed } = this.#needed;
     return needed && images.filter((image) => needed.has(fullReference(image)));
+  }
+
+  /** For decisions outside a pass: the last pass may have seen another store. */
+  #knowsCluster(): boolean {
+    return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 
   idle(): Promise<void> {
@@ -257,6 +269,7 @@ class ClusterController implements Controller {
   async close(): Promise<void> {
     this.#compaction.stop();
     await this.#runner.stop();
+    await this.#shares.idle();
     this.#eventBound.stop();
     await this.#events.close();
     await this.#election?.close();
@@ -329,6 +342,7 @@ class ClusterController implements Controller {
     const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers);
     const plan = planCluster(snapshot, this.#planCache);
     this.#images?.ask(plan.images);
+    plan.actions.push(...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);
       plan.actions.push(...actions);
@@ -342,8 +356,8 @@ class ClusterController implements Controller {
     const planMs = clock.monotonic() - startedMs;
     if (plan.massLoss) this.#view.noteMassLoss();
     const { tables } = this.#view;
-    const broken = [...tables.invalid.values()].flatMap(({ kind, ids }) => (kind === 'node' ? Object.values(ids) : []));
-    this.#config.onNodes?.([...tables.nodes.keys(), ...broken]);
+    this.#shares.syncUsers();
+    this.#shares.clean(leadership.fence);
     // Events describe the records before the action: afterwards they may have changed again.
     const eventsByAction = new Map(plan.actions.map((action) => [action, eventsOfAction(action, tables)]));
     const findings = findingsOf(tables, plan);

@@ -1,43 +1,66 @@
 // Copies the reports of agents into the records of nodes and instances, and shows the result to the next plan at once.
 // Guarantees: writes many copies in few transactions, each guarded by the revision of its record; a copy that fails is planned again.
+// The copies of one node stay within the size of its share, also if one small report changes many records.
 import type { Change } from '#store/follow.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
 import { planReports } from '#plan/cluster/reports/reports.ts';
 import { eventsOfAction } from '#plan/cluster/events.ts';
+import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { shareBytes, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
 import type { WriteGroup } from '#store/commit.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AddressChecks } from './address-checks.ts';
 import { type ApplyPorts, commitActions, groupOf } from './apply.ts';
 import type { ClusterView } from './cluster-view.ts';
 
-export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'log' | 'audit' | 'onOutcome'> {
+export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'clock' | 'log' | 'audit' | 'onOutcome'> {
   addresses: AddressChecks;
   events: EventRecorder;
   view: ClusterView;
+  /** The recent copies, by node. */
+  copied: Map<string, WriteMeter>;
   /** The last known value of a key. */
   current: (key: string) => KeyValue | undefined;
 }
 
+/** An audit record stays for good, so it counts as much as hundreds of copies. */
+const auditedBytes = 262_144;
+
 /** `all`: the reports of every node, not only those with changes. Returns whether everything was written. */
 export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean): Promise<boolean> {
-  const { addresses, events, log, view, current, onOutcome } = ports;
-  const nodeIds = view.takeReporters(all);
+  const { addresses, clock, copied, events, log, view, current, onOutcome } = ports;
+  const nowMs = clock.monotonic();
+  for (const [id, meter] of copied) if (meter.bytes(nowMs) === 0) copied.delete(id);
+  const mustWait = (id: string): boolean => (copied.get(id)?.bytes(nowMs) ?? 0) > shareBytes.states;
+  const reporters = view.takeReporters(all);
+  const [waiting, nodeIds] = [reporters.filter(mustWait), reporters.filter((id) => !mustWait(id))];
+  view.noteReporters(waiting);
   const { actions, connect } = planReports(view.tables, nodeIds, addresses.facts());
   addresses.connect(connect);
-  if (actions.length === 0) return true;
+  if (actions.length === 0) return waiting.length === 0;
   const eventsByAction = new Map(actions.map((action) => [action, eventsOfAction(action, view.tables)]));
   const outcomes = await commitActions(ports, actions, fence);
   for (const [action, outcome] of outcomes) {
     onOutcome(action, outcome.status);
     if (outcome.status === 'done') {
       view.applyOwn(changesOf(groupOf(action), outcome.revision, current));
+      count(copied, action, nowMs);
       events.note(eventsByAction.get(action) ?? []);
     } else if (outcome.status === 'failed')
       log.error({ key: action.key, err: outcome.error }, 'could not copy the report of an agent; the controller retries');
   }
   const isComplete = [...outcomes.values()].every(({ status }) => status === 'done');
   if (!isComplete) view.noteReporters(nodeIds);
-  return isComplete;
+  return isComplete && waiting.length === 0;
+}
+
+function count(copied: CopyPorts['copied'], { acts = [], writes }: ClusterAction, nowMs: number): void {
+  for (const { key, record } of writes) {
+    if (!record || !('node_id' in record) || record.node_id === undefined) continue;
+    const meter = copied.get(record.node_id) ?? new WriteMeter(shareBytes.states);
+    copied.set(record.node_id, meter);
+    meter.add(writeBytes(key, JSON.stringify(record)) + acts.length * auditedBytes, nowMs);
+  }
 }
 
 function changesOf({ writes }: WriteGroup, modRevision: number, current: CopyPorts['current']): Change[] {

@@ -6,7 +6,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import type { Files, KeyValue } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
 import type { Event } from '#model/generated.ts';
-import { clusterPrefix, keyOf, leaderKey } from '#model/keys.ts';
+import { clusterPrefix, keyOf, leaderKey, reportedKeyOf } from '#model/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Controller, createController } from './controller.ts';
 import { EventBound } from './maintenance/event-limit.ts';
@@ -118,5 +118,9 @@ test('above the limit, the leader deletes the events that it saw longest ago, wi
   const before = server.revision;
   await clock.advance(60_000);
   assert.equal(server.revision, before);
+  for (let at = 0; at < 500; at++)
+    await hand.transact([], [{ type: 'put', key: reportedKeyOf(clusterId, 'a', 'event', 'node', 'a', `r${at}`), value: '{}' }]);
+  await clock.advance(20_000);
+  assert.equal((await left()).length, 45, 'the newer events of one node push out no more than half of the others');
   bound.stop();
 });

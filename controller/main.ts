@@ -74,13 +74,12 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
       reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
   };
   const controller = await createController(
-    { store, clock: systemClock, random: systemRandom, log, files: diskFiles, registries: new RegistryClient(), network, audit },
+    { store, clock: systemClock, random: systemRandom, log, files: diskFiles, registries: new RegistryClient(), network, audit, users },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,
       leaseS: settings.election.lease_s,
       observer: metrics.observer,
-      onNodes: (nodeIds) => users.sync(nodeIds),
       onTrust: (refusal) => api?.noteTrust(refusal),
       ...(identityFile !== undefined && { identityFile }),
     },

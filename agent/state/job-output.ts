@@ -1,7 +1,7 @@
 // Saves the last output of tasks in the store, so that operators can read it without access to the node.
-// Guarantees: while a task runs, at most one write in five seconds, and only for new output. After the task has ended, its last lines are
-// saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be saved within 30 s, the agent
-// logs a warning and the task ends without it.
+// Guarantees: while a task runs, at most one write in five seconds, fewer with much output, and only for new output. After the task has
+// ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be
+// saved within 30 s, the agent logs a warning and the task ends without it.
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Guard, Log, Output, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
@@ -27,6 +27,8 @@ export interface TaskOutputsOptions {
 }
 
 const everyMs = 5000;
+/** For running tasks, all together: the rest of the node's share is for the last output of ended ones. */
+const runningBytesPerMs = 4;
 const retryMs = 2000;
 const giveUpMs = 30_000;
 
@@ -118,7 +120,8 @@ export class TaskOutputs implements Part {
     if (this.#followed.get(followed.name) !== followed) return;
     const { clock, log, onKept } = this.#options;
     if (!last) {
-      this.#again(followed, followed.ended ? 0 : everyMs);
+      const pauseMs = (this.#followed.size * Buffer.byteLength(followed.text ?? '')) / runningBytesPerMs;
+      this.#again(followed, followed.ended ? 0 : Math.max(everyMs, pauseMs));
       return;
     }
     followed.triedSinceMs ??= clock.monotonic();

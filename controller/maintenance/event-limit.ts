@@ -1,5 +1,6 @@
 // The leader limits the number of events in the store.
-// Guarantees: deletes the events with the oldest updates first, and only above the limit; never delays a plan.
+// Guarantees: deletes only above the limit, and then the oldest events of the writers with the most, so that no node pushes out the events
+// of others; never delays a plan.
 // Callers must: apply every change set of a mirror of the cluster, in order, and call `stop`.
 import type { ChangeSet } from '#store/follow.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -58,15 +59,19 @@ export class EventBound {
   }
 
   async #trim(): Promise<void> {
-    const { fence, log, store } = this.#options;
+    const { clusterId, fence, log, store } = this.#options;
     const guard = fence();
     const surplus = this.#events.size - this.#most;
     if (guard && surplus > 0) {
       const count = surplus + Math.ceil(this.#most * roomShare);
-      const oldest = [...this.#events].sort(([, a], [, b]) => a - b).slice(0, count);
+      const newestFirst = [...this.#events].sort(([, a], [, b]) => b - a);
+      const oldest = [...Map.groupBy(newestFirst, ([key]) => parseKey(clusterId, key)?.ids['node_id']).values()]
+        .flatMap((own) => own.map(([key, expect], newer) => ({ key, expect, newer })))
+        .sort((a, b) => b.newer - a.newer)
+        .slice(0, count);
       await commit(
         store,
-        oldest.map(([key, expect]) => ({ writes: [{ key, expect }] })),
+        oldest.map(({ key, expect }) => ({ writes: [{ key, expect }] })),
         { fence: [guard] },
       );
       log.info({ deleted: oldest.length }, `the store had more than ${this.#most} events: deleted those with the oldest updates`);

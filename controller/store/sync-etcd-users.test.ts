@@ -20,12 +20,16 @@ test('etcd users follow the nodes at once, are retried after a failure, and stay
       return [{ step: 'add_user', user: 'x' }];
     },
     apply: async (steps: readonly StoreUserStep[]) => void (state.changes += steps.length),
+    grant: async () => undefined,
     close: () => undefined,
   };
   const users = new EtcdUserSync({ access, clock, log });
   const pass = async (nodes: string[], afterMs: number) => {
     await clock.advance(afterMs);
-    users.sync(nodes);
+    users.sync(
+      nodes.map((name) => ({ kind: 'node', name })),
+      () => undefined,
+    );
     await new Promise(setImmediate);
   };
   await pass(['a'], 0);

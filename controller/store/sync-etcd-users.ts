@@ -1,13 +1,14 @@
-// The leader creates etcd users for new nodes, and deletes those of deleted nodes.
+// The leader creates etcd users for new nodes, deletes those of deleted nodes, and lets suspended nodes only read.
 // Guarantees: never delays a plan; changes nothing while etcd's authentication is off; retries after a failure.
 // Callers must: call `sync` only while they lead and know all nodes, including those with broken records, and call `close`.
 import type { Clock, Log } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
-import { clientsOf } from '#plan/access/access-roles.ts';
+import { clientsOf, type NodeClient } from '#plan/access/access-roles.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
+import type { NodeUsers } from '#controller/maintenance/node-shares.ts';
 
 export interface EtcdUserSyncOptions {
-  access: Pick<StoreAccess, 'isOn' | 'plan' | 'apply' | 'close'>;
+  access: Pick<StoreAccess, 'isOn' | 'plan' | 'apply' | 'grant' | 'close'>;
   clock: Clock;
   log: Log;
 }
@@ -17,10 +18,10 @@ const againMs = 5_000;
 /** How often manual changes in etcd are reverted. */
 const recheckMs = 3_600_000;
 
-export class EtcdUserSync {
+export class EtcdUserSync implements NodeUsers {
   readonly #options: EtcdUserSyncOptions;
-  /** Nodes whose users are up to date, and until when this is assumed. */
-  #done: { nodes: string; untilMs: number } | undefined;
+  /** Nodes whose users are up to date, those of them that may write, and until when this is assumed. */
+  #done: { nodes: string; writers: ReadonlySet<string>; untilMs: number } | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
   #lastError = '';
@@ -30,13 +31,20 @@ export class EtcdUserSync {
   }
 
   /** Call in each pass of the leader. */
-  sync(nodeIds: readonly string[]): void {
+  sync(clients: readonly NodeClient[], onDone: () => void): void {
     const nowMs = this.#options.clock.monotonic();
-    const nodes = [...nodeIds].sort().join();
+    const nodes = clients
+      .map(({ name, isSuspended }) => `${name}${isSuspended ? ' suspended' : ''}`)
+      .sort()
+      .join();
     if (this.#running || nowMs < this.#notBeforeMs || (this.#done?.nodes === nodes && nowMs < this.#done.untilMs)) return;
-    this.#running = this.#update(nodeIds)
+    const writers = new Set(clients.flatMap(({ name, isSuspended }) => (isSuspended ? [] : [name])));
+    const before = this.#done?.writers;
+    // An update that fails halfway leaves the permissions unknown.
+    this.#done = undefined;
+    this.#running = this.#update(clients, before)
       .then((isOn) => {
-        if (isOn) this.#done = { nodes, untilMs: nowMs + recheckMs };
+        if (isOn) this.#done = { nodes, writers, untilMs: nowMs + recheckMs };
         else this.#notBeforeMs = nowMs + againMs;
       })
       .catch((thrown: unknown) => {
@@ -47,7 +55,12 @@ export class EtcdUserSync {
       })
       .finally(() => {
         this.#running = undefined;
+        if (this.#done) onDone();
       });
+  }
+
+  isRefused(nodeId: string): boolean {
+    return this.#done?.writers.has(nodeId) === false;
   }
 
   async close(): Promise<void> {
@@ -57,10 +70,12 @@ export class EtcdUserSync {
   }
 
   /** Updates the users. Returns whether authentication is on. */
-  async #update(nodeIds: readonly string[]): Promise<boolean> {
+  async #update(nodes: readonly NodeClient[], writersBefore: ReadonlySet<string> | undefined): Promise<boolean> {
     const { access, log } = this.#options;
     if (!(await access.isOn())) return false;
-    const steps = await access.plan(clientsOf(nodeIds));
+    // These come first: the plan reads the permissions of all nodes, and meanwhile they would continue to write.
+    for (const node of nodes) if (node.isSuspended && writersBefore?.has(node.name)) await access.grant(node);
+    const steps = await access.plan(clientsOf(nodes));
     if (steps.length === 0) return true;
     await access.apply(steps);
     const users = steps.flatMap((step) => (step.step === 'add_user' || step.step === 'delete_user' ? [`${step.step} ${step.user}`] : []));

@@ -1,4 +1,5 @@
 // etcd's services and their methods. Other methods answer UNIMPLEMENTED with their name.
+import { shareAlarm } from '#plan/store/node-share.ts';
 import { checkDelete, checkPut, checkRange, checkTransaction } from './data/checks.ts';
 import { permitDelete, permitLease, permitPut, permitRange, permitTransaction } from './auth/permissions.ts';
 import type { Actor } from './auth/users.ts';
@@ -103,7 +104,7 @@ function kv(store: Store): Record<string, Method> {
       return written(store, caller, () => {
         const actor = store.actor(caller);
         permitPut(actor, request, leases);
-        store.checkSpace(actor);
+        store.checkSpace(actor, [request]);
         return keyspace.put(request);
       });
     }),
@@ -118,14 +119,16 @@ function kv(store: Store): Record<string, Method> {
     Txn: unary(wire.TxnRequest, wire.TxnResponse, async (request, caller, bytes) => {
       checkTransaction(request);
       checkSize(bytes);
-      const adds = has(request, 'request_put');
+      const ops = opsOf(request);
+      const puts = ops.flatMap(({ request_put: put }) => put ?? []);
+      const adds = puts.length > 0;
       const run = function* (): Steps<PartialAnswer<Draft<wire.TxnResponse>>> {
         const actor = store.actor(caller);
         permitTransaction(actor, request, leases);
-        if (adds) store.checkSpace(actor);
+        if (adds) store.checkSpace(actor, puts);
         return yield* keyspace.transact(request);
       };
-      const begun = adds || has(request, 'request_delete_range') ? await store.writes.doSteps(run, caller.client) : runNow(run());
+      const begun = adds || ops.some((op) => op.request_delete_range) ? await store.writes.doSteps(run, caller.client) : runNow(run());
       return finished<wire.TxnResponse>(store, begun);
     }),
     Compact: unary(wire.CompactionRequest, wire.Done, async ({ revision, physical }, caller) => {
@@ -137,8 +140,9 @@ function kv(store: Store): Record<string, Method> {
   };
 }
 
-function has(request: wire.TxnRequest, kind: keyof wire.RequestOp): boolean {
-  return [...request.success, ...request.failure].some((op) => op[kind] !== undefined || (op.request_txn && has(op.request_txn, kind)));
+/** The operations of both branches, nested ones included. */
+function opsOf({ success, failure }: wire.TxnRequest): wire.RequestOp[] {
+  return [...success, ...failure].flatMap((op) => (op.request_txn ? opsOf(op.request_txn) : [op]));
 }
 
 // ---------------------------------------------------------------- leases
@@ -148,9 +152,7 @@ function lease(store: Store): Record<string, Method> {
   return {
     LeaseGrant: unary(wire.LeaseGrantRequest, wire.LeaseGrantResponse, ({ ID, TTL }, caller) =>
       written(store, caller, () => {
-        const actor = store.actor(caller);
-        store.checkSpace(actor);
-        const { id, ttlS } = store.grantLease(actor, ID, TTL);
+        const { id, ttlS } = store.grantLease(store.actor(caller), ID, TTL);
         return { ID: id, TTL: ttlS };
       }),
     ),
@@ -210,7 +212,7 @@ function auth(store: Store): Record<string, Method> {
     UserAdd: change(wire.AuthUserAddRequest, ({ name, password, options }) =>
       users.addUser(name, options?.no_password ? undefined : password),
     ),
-    UserDelete: change(wire.AuthUserDeleteRequest, ({ name }) => users.deleteUser(name)),
+    UserDelete: change(wire.AuthUserDeleteRequest, ({ name }) => store.deleteUser(name)),
     UserChangePassword: change(wire.AuthUserChangePasswordRequest, ({ name, password }) => users.changePassword(name, password)),
     UserGrantRole: change(wire.AuthUserGrantRoleRequest, ({ user, role }) => users.grantRole(user, role)),
     UserRevokeRole: change(wire.AuthUserRevokeRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
@@ -243,8 +245,9 @@ function auth(store: Store): Record<string, Method> {
 
 function maintenance({ store }: ServiceOptions): Record<string, Method> {
   const alarms = (): wire.AlarmMember[] => (store.isFull ? [{ memberID: store.ids.member, alarm: wire.alarmTypes.nospace }] : []);
+  const spaceAlarms = (): string[] => (store.isFull ? ['alarm:NOSPACE'] : store.isReserveReached ? ['alarm:RESERVE'] : []);
   return {
-    Status: unary(wire.Nothing, wire.StatusResponse, () =>
+    Status: unary(wire.Nothing, wire.StatusResponse, (_, caller) =>
       withHeader(store, {
         version: etcdVersion,
         dbSize: store.fileBytes,
@@ -253,11 +256,7 @@ function maintenance({ store }: ServiceOptions): Record<string, Method> {
         raftIndex: store.revision,
         raftTerm: term,
         raftAppliedIndex: store.revision,
-        errors: store.isFull
-          ? [`memberID:${store.ids.member} alarm:NOSPACE `]
-          : store.isReserveReached
-            ? [`memberID:${store.ids.member} alarm:RESERVE `]
-            : [],
+        errors: [...spaceAlarms(), ...store.crowdedShares(caller).map(shareAlarm)].map((text) => `memberID:${store.ids.member} ${text} `),
       }),
     ),
     Alarm: unary(wire.AlarmRequest, wire.AlarmResponse, ({ action, alarm }, caller) => {

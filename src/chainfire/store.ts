@@ -3,14 +3,18 @@
 import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { PhotonError } from '#model/errors.ts';
+import { reportsPrefix } from '#model/keys.ts';
+import { isNodeUser } from '#plan/access/access-roles.ts';
+import { embeddedLimit, type Share, type ShareUsage, versionBytes } from '#plan/store/node-share.ts';
 import { type Data, openDatabase } from './data/database.ts';
 import { History } from './data/history.ts';
 import { type Keep, RetentionPolicy } from './data/retention.ts';
 import { Keyspace } from './data/keyspace.ts';
 import { responsiveTime, Leases } from './data/leases.ts';
 import { Meta } from './data/meta.ts';
-import { everything, type KeyRange } from './data/range.ts';
+import { below, everything, type KeyRange } from './data/range.ts';
 import { Readers } from './data/readers.ts';
+import { shareOfKey } from './data/shares.ts';
 import { type Reserve, isDiskFull } from './data/disk-reserve.ts';
 import { type Actor, Users } from './auth/users.ts';
 import { Writes } from './data/writes.ts';
@@ -18,10 +22,11 @@ import { codes, refused, StatusError } from './errors.ts';
 import type { Caller } from './grpc.ts';
 import type { Steps } from './sliced-work.ts';
 import { WatchHub } from './watches.ts';
+import { KeyValue, type PutRequest } from './wire/etcd.ts';
 
 export interface StoreOptions {
   dir: string;
-  /** Size of the file above which writes that add data are refused. */
+  /** Size of the file above which writes that add data are refused, except those of nodes within their shares. */
   quotaBytes: number;
   /** Keep the history of this time or of this many revisions; absent: until a client compacts. */
   keep?: Keep;
@@ -38,8 +43,8 @@ const compactLookMs = 60_000;
 const reserveLookBytes = 1_048_576;
 /** Reserved in addition to what the deletion of all keys needs. */
 const minReserveBytes = 4_194_304;
-/** The share of the quota that only controllers and operators may use. */
-const reservedShare = 0.25;
+/** The part of the quota that deployers may not use. */
+const reservedPart = 0.25;
 /** Entries in one transaction: other requests are answered in between. */
 const compactAtOnce = 500;
 
@@ -58,6 +63,8 @@ export class Store {
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #retention: RetentionPolicy | undefined;
   #authRevision: number;
+  /** The number of nodes, at a revision of the users. */
+  #nodes: { revision: number; count: number } | undefined;
   #isFull = false;
   readonly #reserve: Reserve;
   /** The disk has no room for the reserve. */
@@ -111,7 +118,11 @@ export class Store {
   }
 
   get isFull(): boolean {
-    return this.#isFull || this.fileBytes > this.quotaBytes || (this.#isTight && this.#isReserveMissing());
+    return this.#isDiskFull || this.fileBytes > this.quotaBytes;
+  }
+
+  get #isDiskFull(): boolean {
+    return this.#isFull || (this.#isTight && this.#isReserveMissing());
   }
 
   /** Free pages of the file are as useful as free space on the disk. */
@@ -156,21 +167,72 @@ export class Store {
     return this.users.actor(token, certificateNames);
   }
 
-  /** Only controllers and operators may add data. */
+  /** Only controllers and operators may add data, and nodes within their shares. */
   get isReserveReached(): boolean {
-    return this.fileBytes > this.quotaBytes * (1 - reservedShare);
+    return this.fileBytes > this.quotaBytes * (1 - reservedPart);
   }
 
-  /** Call it within a write transaction. */
-  checkSpace({ isManager }: Actor): void {
+  /**
+   * Call it within a write transaction, with all puts that the request may run. A node depends only on its own share, so that no other
+   * writer can end its liveness or its reports.
+   */
+  checkSpace({ isManager }: Actor, puts: readonly PutRequest[]): void {
+    if (isManager) return this.#checkQuota();
+    const added = new Map<string, number>();
+    for (const put of puts) {
+      const share = shareOfKey(put.key);
+      if (!share) {
+        this.#checkQuota();
+        if (this.isReserveReached) throw refused('rest_reserved');
+        continue;
+      }
+      // Liveness is small enough for the room that is kept for deletions.
+      if (share.part !== 'liveness' && this.#isDiskFull) throw refused('no_space');
+      const id = Object.values(share).join('/');
+      const bytes = (added.get(id) ?? this.keyspace.history.shares.bytesOf(share)) + versionBytes(put.key.length, this.#valueBytes(put));
+      if (bytes > this.#limitOf(share)) throw refused('share_used_up');
+      added.set(id, bytes);
+    }
+  }
+
+  #checkQuota(): void {
     if (this.isFull) throw refused('no_space');
-    if (!isManager && this.isReserveReached) throw refused('share_used_up');
+  }
+
+  /** A put that keeps the value writes a copy of it. */
+  #valueBytes({ key, value, ignore_value: keepsValue }: PutRequest): number {
+    const { history } = this.keyspace;
+    const head = keepsValue ? history.head(key) : undefined;
+    return head ? KeyValue.decode(history.kv(head)).value.length : value.length;
+  }
+
+  #limitOf({ part }: Share): number {
+    const { revision } = this.users;
+    if (this.#nodes?.revision !== revision) this.#nodes = { revision, count: this.users.users().filter(isNodeUser).length };
+    return embeddedLimit(part, this.quotaBytes, this.#nodes.count);
+  }
+
+  /** The shares that are more than half used, of the nodes whose reports the caller may read. */
+  crowdedShares(caller: Caller): ShareUsage[] {
+    if (!this.users.enabled) return [];
+    const mayRead = this.#readPermissionOf(caller);
+    return [...this.keyspace.history.shares.all()]
+      .map((share) => ({ ...share, limit: this.#limitOf(share) }))
+      .filter(({ bytes, limit, clusterId, nodeId }) => bytes > limit / 2 && mayRead(below(reportsPrefix(clusterId, nodeId))));
+  }
+
+  /** Call it within a write transaction. The leases of the user end, or they would count for the next user with this name. */
+  deleteUser(name: string): void {
+    this.users.deleteUser(name);
+    this.leases.expireAllOf(name);
   }
 
   // ---------------------------------------------------------------- leases
 
   /** Call this and `revokeLease` within a write transaction. */
   grantLease({ name, isManager }: Actor, asked: bigint, ttlS: number): { id: bigint; ttlS: number } {
+    // Other users have a limited number of leases, and a node needs one however full the store is.
+    if (isManager) this.#checkQuota();
     const id = asked === 0n ? this.#freeLease() : asked;
     return { id, ttlS: this.leases.grant(id, ttlS, isManager ? '' : name) };
   }

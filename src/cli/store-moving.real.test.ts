@@ -223,7 +223,7 @@ test('an imported or copied store keeps the permissions of its users: read-only 
     return printed.out;
   };
   assert.deepEqual(await tryAs(source, root), ['done', 'done']);
-  await access.apply(await access.plan(clientsOf(['a'])));
+  await access.apply(await access.plan(clientsOf([{ kind: 'node', name: 'a' }])));
   await access.apply([
     { step: 'add_role', role: 'readers' },
     { step: 'grant_right', role: 'readers', prefix: 'photoncloud/clusters/demo/', write: false },

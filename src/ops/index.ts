@@ -40,7 +40,7 @@ export { findCertificates, listCertificates } from './certificates/inventory.ts'
 export { renewCertificates, revokeCertificates } from './certificates/revoke.ts';
 export { verifyCertificate } from './certificates/verify.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
-export { cordonNode, drainNode, uncordonNode, waitDrained } from './nodes/intent.ts';
+export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 

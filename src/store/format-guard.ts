@@ -4,6 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import { formatIn, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Store } from '#platform/ports.ts';
+import { withTransact } from './with-transact.ts';
 
 /**
  * Returns the format that the meta record names; undefined if none. Throws `store_too_new` if it is newer than this program's, and
@@ -32,24 +33,13 @@ function refuseChange(key: string, before: number | undefined, after: number | u
  */
 export function withFormatGuard(store: Store, clusterId: string, exceptPrefix?: string): Store {
   const metaKey = keyOf(clusterId, 'cluster');
-  return {
-    transact: async (guards, operations) => {
-      if (operations.some(({ key }) => exceptPrefix === undefined || !key.startsWith(exceptPrefix))) {
-        const format = await refuseNewerCluster(store, clusterId);
-        const meta = operations.find(({ key }) => key === metaKey);
-        // An empty value is no record: it only tests the permission to write.
-        if (meta?.type === 'put' && meta.value !== '') refuseChange(metaKey, format, formatIn(meta.value));
-      }
-      return store.transact(guards, operations);
-    },
-    get: (key) => store.get(key),
-    list: (prefix, options) => store.list(prefix, options),
-    watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
-    leaseGrant: (ttlS) => store.leaseGrant(ttlS),
-    leaseKeepAlive: (lease) => store.leaseKeepAlive(lease),
-    leaseTimeToLive: (lease) => store.leaseTimeToLive(lease),
-    leaseRevoke: (lease) => store.leaseRevoke(lease),
-    compact: (revision) => store.compact(revision),
-    close: () => store.close(),
-  };
+  return withTransact(store, async (guards, operations) => {
+    if (operations.some(({ key }) => exceptPrefix === undefined || !key.startsWith(exceptPrefix))) {
+      const format = await refuseNewerCluster(store, clusterId);
+      const meta = operations.find(({ key }) => key === metaKey);
+      // An empty value is no record: it only tests the permission to write.
+      if (meta?.type === 'put' && meta.value !== '') refuseChange(metaKey, format, formatIn(meta.value));
+    }
+    return store.transact(guards, operations);
+  });
 }

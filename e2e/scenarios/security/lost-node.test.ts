@@ -3,7 +3,6 @@
 // tests on etcd.
 import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Store } from '#platform/ports.ts';
 import type { Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
@@ -21,7 +20,7 @@ import { isHermetic } from '#e2e/harness/real-parts.ts';
 import { key } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, type Instance, nodesActive, nodesOf, probing, readyInstances } from '#e2e/scenarios/support.ts';
-import { secureStore } from './securing.ts';
+import { secureStore, storeAsOperator } from './securing.ts';
 import { callWith, denied, held, rootsOf, securedEndpoints, storeAs } from './stolen.ts';
 
 const app = `require('node:http').createServer((req, res) => res.end('ok')).listen(process.env.PORT, process.env.HOST ?? '127.0.0.1')`;
@@ -66,7 +65,7 @@ before(async () => {
   own = first(await readyInstances(cluster, 'own', 1));
   web = first((await readyInstances(cluster, 'web', 2)).filter(({ node_id: node }) => node === lost.nodeId));
   await secureStore(cluster);
-  asOperator = openAsOperator();
+  asOperator = storeAsOperator(cluster);
   await takeOver();
 });
 
@@ -74,12 +73,6 @@ after(async () => {
   await Promise.all([asNode, asSidecar, asOperator].map((store) => store?.close()));
   await cluster?.stop();
 });
-
-function openAsOperator(): Store {
-  const file = (ending: string): string => join(cluster.dir, cluster.clusterId + ending);
-  const files = { caFile: file('-ca.crt'), certFile: file('.crt'), keyFile: file('.key') };
-  return openEtcd({ endpoints: securedEndpoints(cluster), ...files });
-}
 
 /** Ends the agent of node-2, and keeps the node alive in its place. */
 async function takeOver(): Promise<void> {

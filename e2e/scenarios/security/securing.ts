@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
+import type { Store } from '#platform/ports.ts';
+import { openEtcd } from '#store/etcd/client.ts';
 import { securedEndpoints } from './stolen.ts';
 
 interface SecureResult {
@@ -17,6 +19,13 @@ export function runSecure(cluster: Cluster): Promise<SecureResult> {
   const out = join(cluster.dir, 'etcd-tls');
   const files = ['--ca-dir', `${cluster.dir}/ca`, '--out', out, '--member-dir', `${out}/127.0.0.1`];
   return cluster.ctlJson(['--endpoints', securedEndpoints(cluster).join(), 'store', 'secure', ...files]);
+}
+
+/** Opens the secured store with the certificate that `store secure` gave the operator. */
+export function storeAsOperator(cluster: Cluster): Store {
+  const file = (ending: string): string => join(cluster.dir, cluster.clusterId + ending);
+  const files = { caFile: file('-ca.crt'), certFile: file('.crt'), keyFile: file('.key') };
+  return openEtcd({ endpoints: securedEndpoints(cluster), ...files });
 }
 
 /** Gives the store TLS and permissions, restarts the controllers with https, and waits until the agents have followed. */

@@ -35,7 +35,7 @@ export interface Data extends Trees, LeaseTrees {
   close(): Promise<void>;
 }
 
-const treeNames = ['meta', 'history', 'live', 'gone', 'leases', 'attached', 'auth'] as const;
+const treeNames = ['meta', 'history', 'live', 'gone', 'shares', 'leases', 'attached', 'auth'] as const;
 type Opened = Record<(typeof treeNames)[number], Tree> & { root: RootDatabase<Buffer, Buffer> };
 
 function openTrees(file: string): Opened {

@@ -118,7 +118,7 @@ test('a read at an old revision reads few of the later versions', async () => {
       };
     },
   });
-  const trees: Trees = { history: counted, live: data.live, gone: data.gone };
+  const trees: Trees = { history: counted, live: data.live, gone: data.gone, shares: data.shares };
   const leases = { has: () => false, keysOf: () => [], moveKey: () => undefined };
   const keyspace = new Keyspace(new History(trees, history.revision), leases, -1);
   for (const revision of [2, 3, 4097, 10_000, 19_999]) {

@@ -29,10 +29,11 @@ import {
   readPlace,
 } from './records.ts';
 import { type KeyRange, restAfter } from './range.ts';
+import { Shares, type ShareTrees } from './shares.ts';
 
 export type Tree = Database<Buffer, Buffer>;
 
-export interface Trees {
+export interface Trees extends ShareTrees {
   /** Entries by place. */
   history: Tree;
   /** The newest version of each key that exists. */
@@ -69,6 +70,7 @@ const countedKeys = 50_000;
 
 export class History {
   readonly #trees: Trees;
+  readonly shares: Shares;
   /** The newest revision that is written completely. */
   revision: number;
   /** The newest revision that has entries: one more than `revision` while a change is written in steps. */
@@ -80,6 +82,7 @@ export class History {
 
   constructor(trees: Trees, revision: number) {
     this.#trees = trees;
+    this.shares = new Shares(trees);
     this.revision = revision;
     this.#newest = revision;
   }
@@ -232,10 +235,20 @@ export class History {
     void gone.put(key, deletionBytes({ ...place, depth: before.depth + 1 }));
   }
 
-  #add(place: Place, isDelete: boolean, before: Newest, kv: Draft<KeyValue>): void {
+  #add(place: Place, isDelete: boolean, before: Newest, kv: Draft<KeyValue> & { key: Buffer }): void {
     const bytes = entryBytes(isDelete, { before, jump: this.#jumpFrom(before) }, kv);
     this.#newest = place.revision;
     void this.#trees.history.put(placeKey(place), bytes);
+    this.shares.count(1, kv.key, kv.value?.length ?? 0);
+  }
+
+  /** Removes an entry, unless an earlier compaction has. */
+  #remove(place: Buffer): void {
+    const bytes = this.#trees.history.get(place);
+    if (!bytes) return;
+    const { key, value } = KeyValue.decode(readEntry(bytes).kv);
+    this.shares.count(-1, key, value.length);
+    void this.#trees.history.remove(place);
   }
 
   /**
@@ -274,7 +287,7 @@ export class History {
       const previous = before && !before.isDelete ? headOf(newest, before) : undefined;
       void (previous ? live.put(key, headBytes(previous)) : live.remove(key));
       void (before?.isDelete ? gone.put(key, deletionBytes(newest)) : gone.remove(key));
-      void history.remove(place);
+      this.#remove(place);
       moveKey(key, head ? readHead(head).lease : 0n, previous?.lease ?? 0n);
     }
     return found.length === limit;
@@ -295,9 +308,9 @@ export class History {
       const { isDelete, before, kv } = readEntry(value);
       last = readPlace(key);
       left--;
-      if (before.revision > 0) void history.remove(placeKey(before));
+      if (before.revision > 0) this.#remove(placeKey(before));
       if (!isDelete || last.revision === revision) continue;
-      void history.remove(key);
+      this.#remove(key);
       const { key: deleted } = KeyValue.decode(kv);
       const newest = gone.get(deleted);
       if (newest && placeOfHead(newest).equals(key)) void gone.remove(deleted);

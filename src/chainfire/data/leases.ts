@@ -135,6 +135,16 @@ export class Leases implements LeaseIndex {
     return count;
   }
 
+  /** Lets all leases of a user expire now. */
+  expireAllOf(owner: string): void {
+    for (const [id, { grantedS, owner: its }] of this.#leases) {
+      if (its !== owner) continue;
+      const expired = { grantedS, expiresAt: this.#now(), owner };
+      this.#leases.set(id, expired);
+      this.#note(id, expired);
+    }
+  }
+
   /** Callers must delete the lease's keys first. */
   remove(id: bigint): void {
     this.#leases.delete(id);

@@ -127,6 +127,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   node_doubt: 'check the machine, its network and its agent; a new leader waits before it counts a node as lost',
   no_agent: ({ node }) =>
     `run photoncloud-ctl node token create --node ${node}, then the printed command on the machine; if it has joined, start photoncloud-agent there`,
+  suspended: ({ node }) =>
+    `an agent never writes that much, so check the machine. If it is compromised: photoncloud-ctl node delete ${node} --force; otherwise: photoncloud-ctl node resume ${node}`,
   clock_off: setClocks,
   cordoned: ({ node }) => `to let it take new instances: ${uncordonCommand(node)}`,
   draining: 'nothing: the drain continues by itself',
@@ -246,6 +248,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   connections_reset: 'sysctl -w net.ipv4.tcp_migrate_req=1',
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
+  share_crowded: ({ node }) =>
+    `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',
 };
 

@@ -1,4 +1,5 @@
 // Reasons that only `doctor` finds: on this machine, and among the certificates and the rights of the cluster.
+import { bytesText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
 /** Names in a sentence: the first few, and how many more. */
@@ -75,5 +76,10 @@ export const diagnosisReasons = {
     ({ unit, mode }) => `${unit} has KillMode=${mode}: a restart of the agent stops every process that it started`,
   ),
   // The store.
+  share_crowded: row(
+    { node: 'text', part: 'text', bytes: 'number', limit: 'number' },
+    ({ node, part, bytes, limit }) =>
+      `node ${node} uses ${bytesText(bytes)} of the ${bytesText(limit)} that the store has for its ${part}; the store refuses more`,
+  ),
   store_open: row({ store: 'text' }, ({ store }) => `${store} has no access control: anyone who can reach it has full access`),
 } as const;

@@ -35,6 +35,11 @@ export const nodeReasons = {
     return `the controller refuses the address ${address} that the node states: ${text}`;
   }),
   liveness_absent: row({ node: 'text' }, ({ node }) => `the agent of node ${node} lost its lease`),
+  suspended: row(
+    { part: 'text' },
+    ({ part }) =>
+      `it wrote more than its share of the store (${part}), so the controller took its permission to write and deleted its keys`,
+  ),
   ahead: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s ahead of the controller's`),
   behind: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s behind the controller's`),
   // Its drain.

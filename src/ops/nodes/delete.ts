@@ -1,4 +1,4 @@
-// Deletes a node, revokes its certificates, and revokes tokens and approvals for its id.
+// Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its id.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { encodeRecord, type Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -9,6 +9,7 @@ import { timestamp } from '#model/time.ts';
 import { tokenState } from '#plan/security/node-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/security/revocation.ts';
 import type { Write } from '#store/commit.ts';
+import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/read.ts';
@@ -72,6 +73,8 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
   while (writes.length > mostAtOnce)
     await commitAudited(context, { writes: writes.splice(0, mostAtOnce) }, acts.splice(0, acts.length - 1));
   await commitAudited(context, { writes, guards: alive || force ? [] : [{ key: liveness, modRevision: 0 }] }, acts);
+  // In a secured store, the controller deletes what the node writes until its permissions end.
+  await deleteNodeKeys(store, clusterId, node, [{ key: keyOf(clusterId, 'node', node), modRevision: 0 }]);
   const warnings = warningsAfter(
     node,
     admissions.acts.map((act) => act.subject),
@@ -108,14 +111,10 @@ async function listValid<K extends Kind>(context: OpContext, kind: K): Promise<E
   return (await listKind(context, kind)).flatMap((found) => (found.ok ? [found.entry as Entry<RecordByKind[K]>] : []));
 }
 
-/** Writes that revoke all certificates of the node and its services, and delete the records of them and of its calls. */
+/** Writes that revoke all certificates of the node and its services, and delete their records. */
 async function certificatesOf(context: OpContext, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
   const { clock, operator } = context;
-  const [binding, all, calls] = await Promise.all([
-    readOne(context, 'node-certificate', [node]),
-    listKind(context, 'issued-certificate'),
-    readOne(context, 'calls', [node]),
-  ]);
+  const [binding, all] = await Promise.all([readOne(context, 'node-certificate', [node]), listKind(context, 'issued-certificate')]);
   const issued = all.filter((one) => (one.ok ? one.ids : one.invalid.ids)['node_id'] === node);
   const recordsOf = <R>(found: readonly Found[]): R[] => found.flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
   const own = binding ? [binding] : [];
@@ -127,7 +126,7 @@ async function certificatesOf(context: OpContext, node: string): Promise<{ revoc
   ];
   return {
     revocations: await revocationWrites(context, revoked),
-    records: [...issued, ...own, ...(calls ? [calls] : [])].map((one) => ({
+    records: [...issued, ...own].map((one) => ({
       key: one.ok ? one.entry.key : one.invalid.key,
       expect: revisionOf(one),
     })),

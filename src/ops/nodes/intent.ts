@@ -1,9 +1,10 @@
-// Changes the intent of a node: cordoned, draining or active.
+// Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
+import { suspended, suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
@@ -41,6 +42,13 @@ export async function cordonNode(context: OpContext, { node }: { node: string })
 /** Ends a cordon or a drain. */
 export async function uncordonNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
   return changeRecord(context, 'node', [idOf('node', node)], (record) => withIntent(record, 'active'));
+}
+
+/** Lets a node write to the store again after the controller has suspended it. */
+export async function resumeNode(context: OpContext, { node }: { node: string }): Promise<Changed> {
+  return changeRecord(context, 'node', [idOf('node', node)], (record) =>
+    suspensionOf(record) ? { ...record, conditions: (record.conditions ?? []).filter(({ type }) => type !== suspended) } : record,
+  );
 }
 
 /** The result of starting a drain, which the controller then carries out. */

@@ -8,9 +8,16 @@ import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, repo
 export const personRoles = ['viewer', 'deployer', 'operator', 'admin'] as const;
 export type PersonRole = (typeof personRoles)[number];
 
+/** The agent of a node. A suspended one only reads. */
+export interface NodeClient {
+  kind: 'node';
+  name: string;
+  isSuspended?: boolean;
+}
+
 /** A client of etcd. */
 export type StoreClient =
-  | { kind: 'node'; name: string }
+  | NodeClient
   /** A person with photoncloud-ctl. Without a role: keeps the current one, and a new person is an operator. */
   | { kind: 'operator'; name?: string; role?: PersonRole }
   /** `mesh`: the sidecar of any service. `etcd`: a member of the store itself, without rights. */
@@ -35,6 +42,11 @@ export function storeUser(clusterId: string, client: StoreClient): string {
   const name = 'name' in client && client.name !== undefined ? `-${client.name}` : '';
   const user = `${client.kind}${name}@${clusterId}`;
   return user.length <= longestName ? user : `${client.kind}-${sha256Hex(user).slice(0, 40)}`;
+}
+
+/** Whether a name from `storeUser` is that of a node. */
+export function isNodeUser(user: string): boolean {
+  return user.startsWith('node-');
 }
 
 /** etcd's own role with all rights, including users and the keys of other clusters. Only this role can manage users. */
@@ -70,8 +82,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
             read(prefixOf(clusterId, 'assignment', client.name)),
             read(keyOf(clusterId, 'ingress', client.name)),
             read(keyOf(clusterId, 'node', client.name)),
-            write(reportsPrefix(clusterId, client.name)),
-            write(keyOf(clusterId, 'liveness', client.name)),
+            ...[reportsPrefix(clusterId, client.name), keyOf(clusterId, 'liveness', client.name)].map(client.isSuspended ? read : write),
           ],
         },
       ];
@@ -143,8 +154,8 @@ export function isAllowed(roles: readonly StoreRole[], key: string, toWrite: boo
 }
 
 /** All clients with rights in a cluster of these nodes. Other people keep their roles. */
-export function clientsOf(nodeIds: readonly string[]): StoreClient[] {
-  return [{ kind: 'controller' }, { kind: 'operator' }, { kind: 'mesh' }, ...nodeIds.map((name): StoreClient => ({ kind: 'node', name }))];
+export function clientsOf(nodes: readonly NodeClient[]): StoreClient[] {
+  return [{ kind: 'controller' }, { kind: 'operator' }, { kind: 'mesh' }, ...nodes];
 }
 
 /** The node that a role belongs to; undefined if it is not a node's own role in this cluster. */

@@ -65,14 +65,14 @@ const flaws: readonly Flaw[] = [
   },
 ];
 
-/** The embedded store ends a watch when its rights are revoked, and checks whether certificates are. */
-const ofEtcdOnly = new Set(['lasting_watches', 'revoked_certificates']);
+/** The embedded store ends a watch when its rights are revoked, checks whether certificates are, and limits each writer. */
+const ofEtcdOnly = new Set(['lasting_watches', 'revoked_certificates', 'no_shares']);
 
 /** Limits of every version of etcd. */
 const always: readonly StoreLimit[] = [
   {
     id: 'node_access',
-    message: 'a compromised node can read all services with their `env`, report wrong states of its own instances, and fill the store',
+    message: 'a compromised node can read all services with their `env`, and report wrong states of its own instances',
     next: 'Keep secrets out of `env`: use `run.secret_files`, or `run.env_file`',
   },
   {
@@ -84,6 +84,11 @@ const always: readonly StoreLimit[] = [
     id: 'revoked_certificates',
     message: 'etcd does not check revocation: a stolen certificate gives access to the store until it expires or its node is deleted',
     next: 'If the key of a node was stolen, delete the node, and let the machine join under another id',
+  },
+  {
+    id: 'no_shares',
+    message: 'etcd does not limit a client: a deployer can fill it, and so can a node with leases, or while no controller runs',
+    next: 'Keep the quota of etcd at 2 GiB or more, and alert on its size',
   },
   {
     id: 'controllers_are_root',

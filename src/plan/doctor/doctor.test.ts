@@ -152,6 +152,7 @@ describe('doctor', () => {
       'node_access',
       'lasting_watches',
       'revoked_certificates',
+      'no_shares',
       'controllers_are_root',
       'store_people',
       'data_dir',
@@ -394,6 +395,19 @@ describe('doctor', () => {
         'a full store',
         ({ store }) => set(store.access, { isOn: true, isFull: true, version: '3.5.36', peerUrls: [] }),
         ['store_space', 'fail', /^photoncloud-chainfire is out of space/, /store compact.*store defrag/],
+      ],
+      [
+        'a store that deployers have filled',
+        ({ store }) => set(store.access, { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] }),
+        ['store_space', 'fail', /almost full and accepts no writes of deployers/, /store compact/],
+      ],
+      [
+        'a node that uses most of its share',
+        ({ store }) => {
+          const crowded = [{ clusterId: 'demo', nodeId: 'node-2', part: 'states', bytes: 786_432, limit: 1_048_576 }] as const;
+          set(store.access, { isOn: true, isFull: false, crowded, version: '3.5.0', peerUrls: [] });
+        },
+        ['store_space', 'warn', /^node node-2 uses 768 KiB of the 1 MiB .* states/, /node delete node-2 .*store compact.*--quota/],
       ],
       [
         'a store without access control',

@@ -10,6 +10,7 @@ import type {
 } from '#model/generated.ts';
 import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { ShareUsage } from '#plan/store/node-share.ts';
 import type { Known } from './finding.ts';
 
 /** Everything that `diagnose` reads. */
@@ -101,10 +102,19 @@ export interface StoreFacts {
   broken: readonly string[];
 }
 
-/** `isOn`: etcd authenticates clients. `isFull`: it accepts no writes. */
-export interface StoreAccessFacts extends EtcdFacts {
-  isOn: boolean;
+/** What the store says about its space. */
+export interface StoreSpace {
+  /** It accepts no writes. */
   isFull: boolean;
+  /** The embedded store accepts no writes of deployers. */
+  isAlmostFull?: boolean;
+  /** The shares in the embedded store that are more than half used. */
+  crowded?: readonly ShareUsage[];
+}
+
+/** `isOn`: etcd authenticates clients. */
+export interface StoreAccessFacts extends EtcdFacts, StoreSpace {
+  isOn: boolean;
 }
 
 /** The settings of this machine's kernel, Docker and systemd. */

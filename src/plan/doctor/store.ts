@@ -2,8 +2,9 @@
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
+import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
-import type { StoreAccessFacts, StoreFacts } from './facts.ts';
+import type { StoreAccessFacts, StoreFacts, StoreSpace } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
@@ -23,15 +24,29 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
 }
 
-function checkUse({ access, people, isOwn }: StoreFacts): Finding[] {
+function checkUse({ access, nodes, people, isOwn }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
-  const full = access.value.isFull ? fail(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined;
   return [
-    ...checkFindings('store_space', [full], 1, `${name} accepts writes`),
+    ...checkSpace(name, access.value, nodes),
     ...checkAccess(name, access.value, isOwn),
     ...(access.value.isOn ? checkPeople(people) : []),
   ];
+}
+
+/** A client that may not read the nodes learns that from other checks. */
+function checkSpace(name: string, { isFull, isAlmostFull, crowded = [] }: StoreSpace, nodes: StoreFacts['nodes']): Finding[] {
+  const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
+    const [node, condition] = [record.node_id, suspensionOf(record)];
+    return condition && { result: 'fail' as const, message: `node ${node}: ${condition.message}`, advice: adviceOn('suspended', { node }) };
+  });
+  const troubles = [
+    isFull ? fail(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
+    isAlmostFull ? fail(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
+    ...suspensions,
+    ...crowded.map(({ nodeId: node, part, bytes, limit }) => warn(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
+  ];
+  return checkFindings('store_space', troubles, 1, `${name} accepts writes`);
 }
 
 /** Only an administrator may list all people. */

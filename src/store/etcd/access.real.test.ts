@@ -6,7 +6,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
-import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
+import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
 import { openStoreAccess, type StoreAccess } from './access.ts';
 import { openEtcd } from './client.ts';
 
@@ -32,8 +32,8 @@ describe('permissions in etcd', () => {
 
   const put = (store: Store, key: string) => store.transact([], [{ type: 'put', key, value: '{}' }]);
   const denied = (call: Promise<unknown>) => assert.rejects(call, (error) => error instanceof PhotonError && error.code === 'store_denied');
-  const node = (name: string): StoreClient => ({ kind: 'node', name });
-  const all = clientsOf(['a', 'b']);
+  const node = (name: string): NodeClient => ({ kind: 'node', name });
+  const all = clientsOf([node('a'), node('b')]);
 
   test('existing steps are not repeated, manual changes are fixed, and foreign users keep their permissions', async () => {
     await etcd.etcdctl('user', 'add', 'friend', '--no-password');

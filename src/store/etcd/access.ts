@@ -14,6 +14,8 @@ import {
 } from 'etcd3';
 import { asPhotonError } from '#model/errors.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
+import type { StoreSpace } from '#plan/doctor/facts.ts';
+import { parseShareAlarm } from '#plan/store/node-share.ts';
 import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import {
   nodesWithRoles,
@@ -50,8 +52,8 @@ export interface StoreAccess {
   revoke(client: StoreClient): Promise<void>;
   /** The people with access. If this client may not list them, only `self`, its own user. */
   people(self: string): Promise<StorePerson[]>;
-  /** The number of etcd members, and the version of the answering member. `isFull`: etcd accepts no writes. */
-  members(): Promise<StoreFacts & { count: number; isFull: boolean }>;
+  /** The number of etcd members, and the version and the space of the answering member. */
+  members(): Promise<StoreFacts & StoreSpace & { count: number }>;
   close(): void;
 }
 
@@ -144,7 +146,7 @@ class EtcdAccess implements StoreAccess {
     return peopleIn(this.#clusterId, new Map(users));
   }
 
-  members(): Promise<StoreFacts & { count: number; isFull: boolean }> {
+  members(): Promise<StoreFacts & StoreSpace & { count: number }> {
     return this.#call('list the members', '', async ({ cluster, maintenance }, limit) => {
       const [{ members }, { version, errors }] = await Promise.all([cluster.memberList({}, limit), maintenance.status(limit)]);
       return {
@@ -152,6 +154,8 @@ class EtcdAccess implements StoreAccess {
         peerUrls: members.flatMap(({ peerURLs }) => peerURLs),
         count: members.length,
         isFull: errors.some((text) => text.includes('alarm:NOSPACE')),
+        isAlmostFull: errors.some((text) => text.includes('alarm:RESERVE')),
+        crowded: errors.flatMap((text) => parseShareAlarm(text) ?? []).filter(({ clusterId }) => clusterId === this.#clusterId),
       };
     });
   }

@@ -39,9 +39,10 @@ export function compareOf(guard: Guard): ICompare {
   return { key, result, target: CompareTarget.Value, value: Buffer.from(guard.value) };
 }
 
-/** The operation of a transaction. A deletion covers one key, never a range. */
+/** The operation of a transaction. */
 export function requestOf(operation: Operation): IRequestOp {
   const key = Buffer.from(operation.key);
-  if (operation.type === 'delete') return { request_delete_range: { key } };
+  if (operation.type === 'delete')
+    return { request_delete_range: { key, ...(operation.end !== undefined && { range_end: Buffer.from(operation.end) }) } };
   return { request_put: { key, value: Buffer.from(operation.value), ...(operation.lease !== undefined && { lease: operation.lease }) } };
 }

@@ -35,6 +35,13 @@ const accessAdvice = 'Check the user, its password or certificate, and its roles
 const rules: readonly Rule[] = [
   {
     kind: GRPCResourceExhastedError,
+    text: /used up its share/,
+    code: 'store_full',
+    message: 'the store refuses more data of this node',
+    next: 'Run photoncloud-ctl doctor store',
+  },
+  {
+    kind: GRPCResourceExhastedError,
     text: /space exceeded/,
     code: 'store_full',
     message: 'the store is out of space and refuses writes',

@@ -14,7 +14,7 @@ export interface MemberStatus {
   leads: boolean;
   /** The member accepts no writes, as its quota is used up. */
   full: boolean;
-  /** The embedded store accepts new data from controllers and operators only. */
+  /** The embedded store accepts no new data from deployers. */
   reserved: boolean;
 }
 

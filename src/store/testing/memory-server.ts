@@ -89,8 +89,14 @@ export class MemoryServer {
         throw new PhotonError('lease_lost', 'transaction: the lease has expired or was revoked', { where: operation.key });
       }
     }
-    this.#apply(operations);
+    this.#apply(operations.flatMap((operation) => this.#perKey(operation)));
     return { succeeded: true, revision: this.#revision, current: new Map() };
+  }
+
+  #perKey(operation: Operation): Operation[] {
+    if (operation.type === 'put' || operation.end === undefined) return [operation];
+    const { key: start, end } = operation;
+    return [...this.#map.below('')].flatMap(({ key }) => (key >= start && key < end ? [{ type: 'delete', key }] : []));
   }
 
   /** Events of up to `most` revisions from `fromRevision` on, and the revision up to which they are complete. */

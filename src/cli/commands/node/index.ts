@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes } from '#model/errors.ts';
 import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
-import { cordonNode, type DrainStarted, drainNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
+import { cordonNode, type DrainStarted, drainNode, resumeNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
 import type { Wait } from '#ops/wait/rows.ts';
 import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
@@ -39,6 +39,12 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
   command('uncordon', 'end a cordon or a drain').action(
     action(async (context, node) => {
       printChange(context, await uncordonNode(context, { node }), { done: 'active again', already: 'is active already' });
+      return exitCodes.done;
+    }),
+  );
+  command('resume', 'let a suspended node write to the store again').action(
+    action(async (context, node) => {
+      printChange(context, await resumeNode(context, { node }), { done: 'resumed: it may write again', already: 'is not suspended' });
       return exitCodes.done;
     }),
   );

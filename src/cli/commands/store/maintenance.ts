@@ -31,7 +31,7 @@ export async function storeStatus(context: StoreContext): Promise<number> {
 function stateOf({ full, reserved }: Pick<MemberStatus, 'full' | 'reserved'>): Cell {
   const next = 'run store compact, then store defrag';
   if (full) return { text: `full: it accepts no writes; ${next}`, tone: 'bad' };
-  if (reserved) return { text: `almost full: it accepts writes of controllers and operators, not of nodes; ${next}`, tone: 'bad' };
+  if (reserved) return { text: `almost full: it accepts no writes of deployers; ${next}`, tone: 'bad' };
   return { text: 'good', tone: 'good' };
 }
 

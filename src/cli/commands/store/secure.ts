@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isEmbedded, nameOfStore, type StoreFacts, type StoreLimit, storeLimits } from '#plan/access/etcd-caveats.ts';
-import { clientsOf, type StoreClient } from '#plan/access/access-roles.ts';
+import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
+import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { Context } from '#cli/context.ts';
@@ -90,14 +91,18 @@ export async function prepareMembers(
 
 type Full = Required<Administrator>;
 
-async function nodesOf(context: Context): Promise<string[]> {
-  return (await listKind(context, 'node')).map((found) => idsOfFound(found)[0] ?? '');
+async function nodesOf(context: Context): Promise<NodeClient[]> {
+  return (await listKind(context, 'node')).map((found) => ({
+    kind: 'node',
+    name: idsOfFound(found)[0] ?? '',
+    isSuspended: found.ok && found.kind === 'node' && suspensionOf(found.entry.record) !== undefined,
+  }));
 }
 
 interface PlannedRights {
   isOn: boolean;
   steps: readonly StoreUserStep[];
-  nodes: readonly string[];
+  nodes: readonly NodeClient[];
   facts: StoreFacts & { count: number };
 }
 
@@ -137,11 +142,11 @@ async function applyRights(context: Context, administrator: Full, { isOn, steps,
   return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
 }
 
-async function checkAll({ admin, access, storeCa, foreignCa }: Full, nodeId: string | undefined): Promise<Checked> {
+async function checkAll({ admin, access, storeCa, foreignCa }: Full, existing: NodeClient | undefined): Promise<Checked> {
   const { clusterId, endpoints } = admin;
-  const node: StoreClient = { kind: 'node', name: nodeId ?? nobody };
+  const node: NodeClient = existing ?? { kind: 'node', name: nobody };
   const clients: StoreClient[] = [node, { kind: 'mesh' }, { kind: 'operator' }];
-  if (nodeId === undefined) await access.grant(node);
+  if (!existing) await access.grant(node);
   try {
     const all: Checked = { count: 0, wrong: [] };
     for (const client of clients) {
@@ -154,7 +159,7 @@ async function checkAll({ admin, access, storeCa, foreignCa }: Full, nodeId: str
     }
     return all;
   } finally {
-    if (nodeId === undefined) await access.revoke(node);
+    if (!existing) await access.revoke(node);
   }
 }
 

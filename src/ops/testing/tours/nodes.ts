@@ -30,6 +30,9 @@ export const tour: Tour = async (ops, context) => {
   for (const id of ['', 'a/b']) await assert.rejects(ops.cordonNode(context, { node: id }), invalid);
   assert.equal((await ops.cordonNode(context, { node })).changed, true);
   assert.equal((await ops.uncordonNode(context, { node })).changed, true);
+  const suspension = { type: 'suspended', reason: 'suspended', message: 'it wrote too much', since };
+  await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.7', conditions: [suspension] });
+  for (const changed of [true, false]) assert.equal((await ops.resumeNode(context, { node })).changed, changed);
   assert.equal((await ops.drainNode(context, { node })).changed, true);
   const early = await settle(context, collect(ops.leaveNode(context, { node, timeoutMs: 1000 })));
   assert.deepEqual(early.result, { outcome: 'timed_out', pending: { about: `node/${node}` }, cause: 'no_leader' });

@@ -9,6 +9,7 @@ import { mergeConditions } from '#plan/shared/conditions.ts';
 import { clockCondition } from './clock-skew.ts';
 import { absent, planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { leftOnNodes } from './drain.ts';
+import { suspended, suspensionOf } from './suspension.ts';
 import { sameJson } from '#model/json.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 import { isAbsent, lostAtMs, type NodeView } from './node-health.ts';
@@ -22,6 +23,7 @@ export const controllerConditions: ReadonlySet<string> = new Set([
   'draining',
   'clock_off',
   'in_service_range',
+  suspended,
 ]);
 
 /** Marks within this time belong to the same loss: a leader may have written the first one late. */
@@ -105,6 +107,8 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
     const lost = explain('liveness_absent', { node: node.id });
     conditions.push({ type: 'node_lost', ...lost, ...(seenMs !== undefined && { since: timestamp(seenMs) }) });
   }
+  const suspension = suspensionOf(entry.record);
+  if (suspension) conditions.push(suspension);
   const clock = clockCondition(entry.record, context.snapshot.memory.clockOffMs.get(node.id));
   if (clock) conditions.push(clock);
   const range = serviceRangeOf(context.snapshot.tables.meta?.record);

@@ -7,6 +7,7 @@ import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
 import type * as t from '#model/generated.ts';
 import { isReportedKind, parseKey } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
+import { boundedInstanceReport, boundedNodeReport } from '#plan/cluster/reports/bounds.ts';
 
 /** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
 export interface ClusterTables {
@@ -280,10 +281,12 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   const { node_id: nodeId = '', service = '', instance_id: instanceId = '', run_id: runId = '' } = ids;
   const reports: NodeReports = tables.reports.get(nodeId) ?? { node: undefined, instances: new Map(), outputs: new Map() };
   tables.reports.set(nodeId, reports);
-  if (kind === 'node-report') reports.node = parsed.ok && parsed.kind === 'node-report' ? parsed.entry : undefined;
+  if (kind === 'node-report')
+    reports.node =
+      parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
   else if (kind === 'job-output') reports.outputs.set(key, { key, service, runId, modRevision });
   else {
-    const record = parsed.ok && parsed.kind === 'instance-report' ? parsed.entry.record : undefined;
+    const record = parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
     reports.instances.set(key, { service, instanceId, modRevision, record });
   }
 }

@@ -1,0 +1,122 @@
+// The leader keeps each node within its share of the store. A node that writes more loses its permission to write, then gets the condition
+// `suspended`, then loses its keys. A deleted node loses its keys too.
+// Guarantees: the permission goes first, as that needs no room in the store and no pass; nothing is suspended while the store has no
+// permissions; deletions never delay a plan.
+// Callers must: apply every change set of a mirror of the cluster, in order, and call the other methods only while they lead and trust the
+// store.
+import { keyOf, prefixOf } from '#model/keys.ts';
+import type { NodeClient } from '#plan/access/access-roles.ts';
+import { ShareUsages } from '#plan/cluster/nodes/share-usage.ts';
+import { planSuspension, suspensionOf } from '#plan/cluster/nodes/suspension.ts';
+import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { SharePart } from '#plan/store/node-share.ts';
+import type { Clock, Guard, Log, Store } from '#platform/ports.ts';
+import { commit } from '#store/commit.ts';
+import type { ChangeSet } from '#store/follow.ts';
+import { deleteNodeKeys } from '#store/node-keys.ts';
+
+/** The permissions of the nodes in the store. */
+export interface NodeUsers {
+  /** Gives exactly these nodes their permissions, in the background. Calls `onDone` after an update. */
+  sync(nodes: readonly NodeClient[], onDone: () => void): void;
+  /** Whether the store is known to refuse the writes of this node. */
+  isRefused(nodeId: string): boolean;
+}
+
+export interface NodeSharesOptions {
+  store: Store;
+  clock: Clock;
+  log: Log;
+  tables: ClusterTables;
+  users: NodeUsers | undefined;
+  /** Permissions have changed: start a pass. */
+  onChange: () => void;
+}
+
+export class NodeShares {
+  readonly #options: NodeSharesOptions;
+  readonly #usages = new ShareUsages();
+  /** Nodes that wrote too much, until their records say so. */
+  readonly #over = new Map<string, SharePart>();
+  #deleting: Promise<void> | undefined;
+
+  constructor(options: NodeSharesOptions) {
+    this.#options = options;
+  }
+
+  /** Call it after the tables have the changes. Returns whether a node that wrote too much may still write: call `syncUsers` at once. */
+  apply({ changes, relisted }: ChangeSet): boolean {
+    const { clock, tables, users } = this.#options;
+    const how = { isWrite: !relisted, nowMs: clock.monotonic() };
+    const nodes = prefixOf(tables.clusterId, 'node');
+    for (const { key, after } of changes) {
+      const over = this.#usages.note(key, after, how);
+      if (over && !this.#isBarred(over.nodeId)) this.#over.set(over.nodeId, over.part);
+      const id = key.slice(nodes.length);
+      if (!key.startsWith(nodes) || !this.#isBarred(id)) continue;
+      // Each controller does this, so that the next leader does not suspend a resumed node for the same writes.
+      this.#over.delete(id);
+      this.#usages.forgive(id);
+    }
+    return [...this.#over.keys()].some((id) => users?.isRefused(id) === false);
+  }
+
+  /** A node with a broken record keeps its permissions. */
+  syncUsers(): void {
+    const { onChange, tables, users } = this.#options;
+    const broken = [...tables.invalid.values()].flatMap(({ kind, ids }) => (kind === 'node' ? Object.values(ids) : []));
+    const nodes = [...tables.nodes.keys(), ...broken].map((name): NodeClient => {
+      return { kind: 'node', name, isSuspended: this.#over.has(name) || suspensionOf(tables.nodes.get(name)?.record) !== undefined };
+    });
+    users?.sync(nodes, onChange);
+  }
+
+  /** The actions that record new suspensions. */
+  plan(): ClusterAction[] {
+    const { clock, tables, users } = this.#options;
+    return [...this.#over].flatMap(([id, part]) => {
+      const entry = tables.nodes.get(id);
+      return entry && users?.isRefused(id) ? [planSuspension(entry, part, clock.now())] : [];
+    });
+  }
+
+  /** Starts to delete the keys that nodes may no longer have. The next pass continues after a failure. */
+  clean(fence: Guard): void {
+    this.#deleting ??= this.#clean(fence)
+      .catch((thrown: unknown) => this.#options.log.warn({ err: thrown }, 'could not delete keys of a node; the controller retries'))
+      .finally(() => {
+        this.#deleting = undefined;
+      });
+  }
+
+  /** Resolves when no deletion is running. */
+  async idle(): Promise<void> {
+    await this.#deleting;
+  }
+
+  async #clean(fence: Guard): Promise<void> {
+    const { log, store, tables, users } = this.#options;
+    for (const id of this.#usages.nodeIds()) {
+      const entry = tables.nodes.get(id);
+      if (this.#isBarred(id) && users?.isRefused(id)) {
+        const record = { key: keyOf(tables.clusterId, 'node', id), modRevision: entry?.modRevision ?? 0 };
+        if (!(await deleteNodeKeys(store, tables.clusterId, id, [fence, record]))) continue;
+        this.#usages.forget(id);
+        log.info({ node: id }, 'deleted the keys of a node that may no longer write');
+        continue;
+      }
+      const groups = this.#usages.surplus(id).map(({ key, modRevision }) => ({ writes: [{ key, expect: modRevision }] }));
+      if (groups.length === 0) continue;
+      await commit(store, groups, { fence: [fence] });
+      log.info({ node: id, deleted: groups.length }, 'a node had too much output or too many events in the store: deleted the oldest');
+    }
+  }
+
+  /** Whether the node is suspended or deleted. */
+  #isBarred(nodeId: string): boolean {
+    const { clusterId, invalid, nodes } = this.#options.tables;
+    const entry = nodes.get(nodeId);
+    return entry ? suspensionOf(entry.record) !== undefined : !invalid.has(keyOf(clusterId, 'node', nodeId));
+  }
+}

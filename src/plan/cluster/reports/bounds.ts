@@ -1,0 +1,29 @@
+// Leaves out the parts of a report that are too large. Pure.
+// Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with each small change,
+// and all sidecars read the instances.
+import type { InstanceReport, NodeReport } from '#model/generated.ts';
+import { observedPart } from '#plan/shared/observed-instance.ts';
+
+/** As JSON. */
+const mostBytes = { capacity: 256, policy: 16_384, conditions: 16_384, details: 8192 };
+
+const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
+
+/** Keeps the smallest conditions. A policy that is left out still holds, as the agent enforces it. */
+export function boundedNodeReport({ capacity, conditions, policy, ...rest }: NodeReport): NodeReport {
+  let left = mostBytes.conditions;
+  const bySize = (conditions ?? []).map((condition) => ({ condition, bytes: sizeOf(condition) })).sort((a, b) => a.bytes - b.bytes);
+  const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));
+  return {
+    ...rest,
+    ...(capacity && sizeOf(capacity) <= mostBytes.capacity && { capacity }),
+    ...(policy && sizeOf(policy) <= mostBytes.policy && { policy }),
+    ...(conditions && { conditions: conditions.filter((condition) => kept.has(condition)) }),
+  };
+}
+
+/** Also leaves out unknown fields, which can take twenty times their size in memory. */
+export function boundedInstanceReport(report: InstanceReport): InstanceReport {
+  const { reason_details: details, ...rest } = observedPart(report);
+  return { ...rest, ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }), reported_at: report.reported_at };
+}

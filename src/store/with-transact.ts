@@ -1,0 +1,18 @@
+// Replaces the transactions of a store.
+import type { Store } from '#platform/ports.ts';
+
+/** The same store with another `transact`. */
+export function withTransact(store: Store, transact: Store['transact']): Store {
+  return {
+    transact,
+    get: (key) => store.get(key),
+    list: (prefix, options) => store.list(prefix, options),
+    watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
+    leaseGrant: (ttlS) => store.leaseGrant(ttlS),
+    leaseKeepAlive: (lease) => store.leaseKeepAlive(lease),
+    leaseTimeToLive: (lease) => store.leaseTimeToLive(lease),
+    leaseRevoke: (lease) => store.leaseRevoke(lease),
+    compact: (revision) => store.compact(revision),
+    close: () => store.close(),
+  };
+}

@@ -15,6 +15,7 @@ import { call, instances, type Manifest, readRecord, readyInstances, serviceOf }
 import { claimFrames, type Link, type Opening, openingFrame, routerFrame } from './frames.ts';
 
 const image = 'localhost/frames:1';
+const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';
 let cluster: InstalledCluster;
 let machine: Machine;
 let deployer: Person;
@@ -45,7 +46,7 @@ before(async () => {
   await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, 'frames'), join(import.meta.dirname, 'frames.c')]);
   await machine.write('/root/image/bin/frames', await readFile(join(dir, 'frames')), 0o755);
   await rm(dir, { recursive: true });
-  await machine.write('/root/image/www/cgi-bin/caller', '#!/bin/sh\necho\nenv | grep -o "spiffe://.*"\n', 0o755);
+  await machine.write('/root/image/www/cgi-bin/caller', caller, 0o755);
   await machine.write('/root/image/Dockerfile', `FROM ${busyboxImage}\nCOPY . /\n`);
   await machine.must(`docker build -t ${image} /root/image`);
   await deployer.apply([web('shop', 8080, { ipv6: true }), web('thief', 8080, { ipv6: true })]);
@@ -79,6 +80,15 @@ async function networkOf(service: string): Promise<Attached & { bridge: string; 
 /** The URL of a service's control port. */
 const controlOf = async (service: string): Promise<URL> => new URL((await inside(service, 'echo $PHOTONCLOUD_MESH')).stdout);
 
+/** The DNS server of a service's container, and its answer for a name. */
+function lookUp(service: string, name: string): Promise<{ dns: string; virtual: string }> {
+  return waitFor(`the address of ${name}`, async () => {
+    const [, dns, virtual] =
+      /Server:\s+(\S+).*Name:.*Address: (\S+)/s.exec((await inside(service, `nslookup -type=a ${name}`)).stdout) ?? [];
+    return dns !== undefined && virtual !== undefined && { dns, virtual };
+  });
+}
+
 /** Shows that it is the agent's table that stops an attack. */
 async function withoutTable<T>(attack: () => Promise<T>): Promise<T> {
   const table = 'inet $(nft list tables | grep -o "photoncloud_.*")';
@@ -96,7 +106,7 @@ describe('a confined container', () => {
 
   test('raw frames take no address of another service, and reach neither its ports nor loopback, also with VLAN tags', async () => {
     const [thief, shop, control] = await Promise.all([networkOf('thief'), networkOf('shop'), controlOf('shop')]);
-    const [dns = '', virtual = ''] = (await inside('thief', 'nslookup -type=a shop')).stdout.match(/\d+(\.\d+){3}/g) ?? [];
+    const { dns, virtual } = await lookUp('thief', 'shop');
     const [own, own6, port] = [thief.IPAddress, thief.GlobalIPv6Address, Number(control.port)];
     const attacks: Record<string, Opening> = {
       'a call as its container': { protocol: 'tcp', source: shop.IPAddress, target: virtual, port: 80 },
@@ -175,9 +185,9 @@ describe('a confined container', () => {
   });
 
   test('a device that it creates opens neither there, nor for a process of the same deployer', async () => {
-    // The kernel's log stands for a disk, which machines of tests may not have.
+    // /dev/fuse stands for a disk, which machines of tests may not have.
     const probe = (path: string): string => `head -c 0 <${path} && echo opened`;
-    assert.equal((await inside('thief', 'mknod -m 666 /device c 1 11')).code, 0);
+    assert.equal((await inside('thief', 'mknod -m 666 /device c 10 229')).code, 0);
     assert.match((await inside('thief', probe('/device'))).stderr, /Operation not permitted/);
     const partner = (line: string): Promise<void> =>
       deployer.apply([{ name: 'partner', run: { driver: 'process', command: ['/bin/sh', '-c', `(${line}) 2>&1; exec sleep infinity`] } }]);
@@ -246,7 +256,7 @@ describe("a container on the machine's network", () => {
       await arrivesAs(name, viaControl(await controlOf(name), 'shop'), name);
     }
     await arrivesAs('meter', callerAt('home'), 'meter');
-    const [, virtual = ''] = (await inside('home', 'nslookup -type=a shop')).stdout.match(/\d+(\.\d+){3}/g) ?? [];
+    const { virtual } = await lookUp('home', 'shop');
     await arrivesAs('home', callerAt(virtual), 'home');
     const control = await controlOf('meter');
     // The same users as in the containers.

@@ -2,16 +2,20 @@
 // Guarantees: such a container is known by the cgroup of its service, never by its user: it may run as root, and change to any user. It
 // gets neither the trust in root nor the identity of a process. Raw sockets pass all of these rules.
 import { sha256Hex } from '#model/digest.ts';
-import type { SidecarPort } from './rules.ts';
 import type { Cgroup } from './view.ts';
+
+interface Port {
+  address: string;
+  port: number;
+}
 
 /** The containers of one service on the machine's network. */
 export interface HostService {
   cgroup: Cgroup;
   /** Where its sidecar reaches the app. */
-  appPorts: readonly SidecarPort[];
+  appPorts: readonly Port[];
   /** Its control port, and those of its `upstreams`. */
-  sidecarPorts: readonly SidecarPort[];
+  sidecarPorts: readonly Port[];
   /** Its virtual address, by which the sidecar knows it, and the sidecar's port for names. Absent if it can't call by name. */
   caller?: { address: string; namesPort: number };
 }
@@ -34,7 +38,7 @@ export function inCgroup({ path }: Pick<Cgroup, 'path'>): string {
   return `socket cgroupv2 level 1 "${path}"`;
 }
 
-const to = ({ address, port }: SidecarPort): string => `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} tcp dport ${port}`;
+const to = ({ address, port }: Port): string => `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} tcp dport ${port}`;
 
 /** For the output chain, before any rule about users. The rules of `strangers` decide on all other connections of these containers. */
 export function hostOutputRules(services: readonly HostService[], sidecarUid: number, strangers: string): string[] {

@@ -48,7 +48,7 @@ const limitedCapabilities: Readonly<Record<string, string>> = {
   SYS_NICE: 'raises its priority above other programs',
   SYS_RESOURCE: 'exceeds limits and quotas',
   SYS_TIME: "sets the machine's clock",
-  SYS_PTRACE: 'controls every process that it sees',
+  SYS_PTRACE: `controls every process that it sees; with the machine's processes, ${fullControl}`,
   SYSLOG: "reads the kernel's log",
 };
 

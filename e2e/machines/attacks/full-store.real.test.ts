@@ -91,7 +91,10 @@ test('doctor names the node, also after a restart of the store; deleting the nod
 
 test('a deployer that fills the store ends no liveness', async (t) => {
   const { endpoints, identity } = await cluster.addPerson('deployer');
-  const asDeployer = openEtcd({ endpoints, identity: () => ({ ca: `${identity.ca}`, cert: `${identity.cert}`, key: `${identity.key}` }) });
+  const asDeployer = openEtcd({
+    endpoints,
+    identity: () => ({ ca: String(identity.ca), cert: String(identity.cert), key: String(identity.key) }),
+  });
   t.after(() => asDeployer.close());
   await fill(asDeployer, () => 'services/junk');
   assert.ok((await storeBytes()) > 96 * mib);

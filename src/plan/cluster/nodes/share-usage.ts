@@ -12,7 +12,7 @@ interface PartUsage {
 
 /** Parts whose keys pile up on an honest node too. */
 const trimmed: readonly SharePart[] = ['events', 'output'];
-/** Stands for bytes of a key that are no UTF-8. Different keys then look the same, so they cannot be counted. */
+/** Replaces bytes of a key that are no UTF-8. Different keys then look the same, so they cannot be counted. */
 const replacement = '\uFFFD';
 
 /** The usage of all nodes of one cluster. Times are monotonic. */

@@ -122,3 +122,13 @@ test("a node's policy refuses a shell beside an app whose access it no longer al
   const apps = [{ PidMode: 'host' }, { NetworkMode: 'host' }, { Privileged: true }, { CapAdd: ['SYS_ADMIN'] }];
   assert.deepEqual(apps.map(refusalOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
 });
+
+test('the mounts below a read-only directory are read-only too, or left out', () => {
+  const volumes = [true, false].map((readOnly) => ({ source: '/srv', target: `/${readOnly}`, readOnly }));
+  const optionsOf = (protectsSubmounts: boolean) => {
+    const { HostConfig: host } = containerBody({ ...spec, volumes }, {}, { cpus: 1, logs: undefined, readsFiles: true, protectsSubmounts });
+    return host?.Mounts?.map(({ BindOptions }) => BindOptions);
+  };
+  assert.deepEqual(optionsOf(true), [{ ReadOnlyForceRecursive: true }, undefined]);
+  assert.deepEqual(optionsOf(false), [{ NonRecursive: true }, undefined]);
+});

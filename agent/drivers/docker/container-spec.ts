@@ -42,9 +42,15 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
 }
 
 /** The labels mark a volume that the engine creates for this container. An existing one keeps its own. */
-function volumeMount({ readOnly, source, target }: UnitSpec['volumes'][number], { cluster, node }: UnitLabels): MountSettings {
+function volumeMount(
+  { readOnly, source, target }: UnitSpec['volumes'][number],
+  { cluster, node }: UnitLabels,
+  protectsSubmounts: boolean,
+): MountSettings {
   const bind = mount(source, target, readOnly);
-  if (source.startsWith('/')) return bind;
+  // By default, mounts below a read-only directory are writable.
+  const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
+  if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: false, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
@@ -111,6 +117,8 @@ interface Circumstances {
   logs: string | undefined;
   /** Whether containers can read private files of this machine. */
   readsFiles: boolean;
+  /** Whether the engine can make the mounts below a directory read-only. If not, a read-only mount leaves them out. */
+  protectsSubmounts?: boolean;
   healthcheck?: HealthConfig | undefined;
   /** `systemd` or `cgroupfs`. */
   cgroupDriver?: string | undefined;
@@ -119,7 +127,7 @@ interface Circumstances {
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
-  { cgroupDriver, cpus, healthcheck, logs, readsFiles }: Circumstances,
+  { cgroupDriver, cpus, healthcheck, logs, protectsSubmounts = false, readsFiles }: Circumstances,
 ): ContainerCreateOptions {
   const { address, container = {}, dns, publish, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
@@ -157,7 +165,7 @@ export function containerBody(
       // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
       ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
-        ...spec.volumes.map((volume) => volumeMount(volume, spec.labels)),
+        ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
         ...spec.secretFiles.map((file) => mount(file.source, file.target, true)),
         ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
       ],

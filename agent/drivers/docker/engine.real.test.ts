@@ -437,9 +437,15 @@ describe('docker', () => {
       const { Config, Mounts } = await docker.getContainer(id).inspect();
       assert.ok(Config.Env.includes('VERSION=from-file') && Config.Env.includes('QUOTED="a b"'));
       assert.deepEqual(
-        Mounts.map(({ Source, Destination, RW }) => [Source, Destination, RW]),
-        [[envFile, '/run/secret', false]],
+        Mounts.map(({ Destination, RW }) => [Destination, RW]),
+        [['/run/secret', false]],
       );
+      await chmod(envFile, 0o640);
+      await assert.rejects(engine.start(id), /secret_files has mode 0640/);
+      await chmod(envFile, 0o600);
+      await engine.start(id);
+      const { State } = await docker.getContainer(id).inspect();
+      assert.equal(readFileSync(`/proc/${State.Pid}/root/run/secret`, 'utf8'), readFileSync(envFile, 'utf8'));
       await engine.remove(id);
     } finally {
       await rm(dir, { recursive: true });

@@ -13,6 +13,7 @@ import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { DockerImages } from './images.ts';
+import { ContainerMounts } from './mounts.ts';
 import { DockerNetworks } from './networks.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
@@ -21,7 +22,7 @@ import { withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
-import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import { readEnvFile } from '#agent/drivers/env-file.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { StartQueue } from './start-queue.ts';
@@ -49,8 +50,8 @@ export interface DockerOptions {
   log?: Log;
 }
 
-/** The first version with `StartInterval`, for engines that have it: those from this release on. */
-const startInterval = { apiVersion: 'v1.44', release: 25 };
+/** The first version with `StartInterval` and `ReadOnlyForceRecursive`, for engines that have it: those from this release on. */
+const newerApi = { apiVersion: 'v1.44', release: 25 };
 const questionTimeoutMs = 15_000;
 /** Under load an engine needs seconds for each create or start. */
 const workFactor = 8;
@@ -76,6 +77,12 @@ interface EngineMachine extends EngineInfo {
   /** Host name of its machine. */
   Name?: string;
   ServerVersion?: string;
+  KernelVersion?: string;
+}
+
+/** Linux has it since 5.12. */
+function hasRecursiveReadOnly({ KernelVersion: version = '0' }: EngineMachine): boolean {
+  return version.localeCompare('5.12', 'en', { numeric: true }) >= 0;
 }
 
 interface Observed {
@@ -91,14 +98,15 @@ class DockerEngine implements ContainerEngine {
   readonly #log: Log;
   readonly #ask: Docker;
   readonly #work: Docker;
-  /** Creates containers whose health check has a `StartInterval`. */
-  readonly #checked: Docker;
+  /** Creates containers that need `newerApi`. */
+  readonly #newer: Docker;
   readonly #stream: Docker;
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
   readonly volumes: DockerVolumes;
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
+  readonly #mounts: ContainerMounts;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -122,7 +130,7 @@ class DockerEngine implements ContainerEngine {
     const work = { socketPath, timeout: timeoutMs * workFactor };
     this.#ask = dockerClient({ socketPath, timeout: timeoutMs });
     this.#work = dockerClient(work);
-    this.#checked = dockerClient({ ...work, version: startInterval.apiVersion });
+    this.#newer = dockerClient({ ...work, version: newerApi.apiVersion });
     this.#stream = dockerClient({ socketPath });
     this.images = new DockerImages({
       unary: this.#ask,
@@ -136,6 +144,8 @@ class DockerEngine implements ContainerEngine {
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
+    const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
+    this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
   }
 
   async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
@@ -149,6 +159,7 @@ class DockerEngine implements ContainerEngine {
   }
 
   async list(): Promise<Unit[]> {
+    await this.#mounts.clean();
     const written = await this.#configFiles.written();
     const listed = await this.#listed();
     if (written.length > 0) await this.#pruneFiles(written, listed);
@@ -219,7 +230,10 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
+    return this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+  }
+
+  async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const { files = [] } = spec.container ?? {};
     if (files.length === 0) return this.#create(spec, secretEnv);
     if (!canReadPrivateFiles(await this.#asked()))
@@ -235,12 +249,20 @@ class DockerEngine implements ContainerEngine {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
-    const startsEarly = Number.parseInt(machine.ServerVersion ?? '') >= startInterval.release;
+    const isNewer = Number.parseInt(machine.ServerVersion ?? '') >= newerApi.release;
     const { check, image = '' } = spec;
     const ofImage = check && !check.command ? await this.images.configOf(image) : {};
-    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, startsEarly);
-    const client = healthcheck && startsEarly ? this.#checked : this.#work;
-    const body = containerBody(spec, secretEnv, { cgroupDriver, cpus, healthcheck, logs, readsFiles: canReadPrivateFiles(machine) });
+    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, isNewer);
+    const protectsSubmounts = isNewer && hasRecursiveReadOnly(machine) && spec.volumes.some(({ readOnly }) => readOnly);
+    const client = (healthcheck && isNewer) || protectsSubmounts ? this.#newer : this.#work;
+    const body = containerBody(spec, secretEnv, {
+      cgroupDriver,
+      cpus,
+      healthcheck,
+      logs,
+      protectsSubmounts,
+      readsFiles: canReadPrivateFiles(machine),
+    });
     const until = this.#clock.monotonic() + lingerMs;
     for (;;) {
       try {
@@ -301,20 +323,29 @@ class DockerEngine implements ContainerEngine {
   }
 
   async start(id: string): Promise<void> {
-    const short = id.slice(0, 12);
-    if (!(await this.#present(id))) throw new PhotonError('engine_failed', `could not start container ${short}: it no longer exists`);
+    const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
+    if (!found) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
+    if (found.State.Running) return;
+    const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {
-      await this.#starts.run(() => this.#work.getContainer(id).start());
+      await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, () => this.#start(found)));
+    } finally {
+      this.#changing.delete(id);
+      this.#forget(id);
+    }
+  }
+
+  async #start(found: Docker.ContainerInspectInfo): Promise<void> {
+    const short = found.Id.slice(0, 12);
+    try {
+      await this.#work.getContainer(found.Id).start();
     } catch (error) {
       if (statusOf(error) === 304) return;
       if (wordsOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
         throw new PhotonError('unit_broken', `could not start container ${short}: its configuration files are missing`, { cause: error });
-      const address = isAddressTaken(error) ? fixedAddressOf(await this.#inspect(id)) : undefined;
+      const address = isAddressTaken(error) ? fixedAddressOf(found) : undefined;
       throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
-    } finally {
-      this.#changing.delete(id);
-      this.#forget(id);
     }
   }
 

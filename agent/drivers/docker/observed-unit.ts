@@ -9,8 +9,8 @@ import { reachableAddress } from './networks.ts';
 const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
 
 /** The address that the container has at each start; undefined if the engine chooses one. */
-export function fixedAddressOf(found: Docker.ContainerInspectInfo | undefined): string | undefined {
-  for (const { IPAMConfig } of Object.values(found?.NetworkSettings.Networks ?? {})) {
+export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | undefined {
+  for (const { IPAMConfig } of Object.values(found.NetworkSettings.Networks ?? {})) {
     const { IPv4Address: address } = (IPAMConfig ?? {}) as { IPv4Address?: string };
     if (address) return address;
   }

@@ -15,6 +15,7 @@ test('a container that is starting does not delay the list of containers', async
   const begun = Promise.withResolvers<void>();
   const started = Promise.withResolvers<void>();
   let status = 'created';
+  let isStarting = false;
   const inspected = () => ({
     Id: 'c0ffee',
     State: { Status: status, Running: status === 'running', StartedAt: '', FinishedAt: '', Pid: 0 },
@@ -26,8 +27,11 @@ test('a container that is starting does not delay the list of containers', async
     if (path.endsWith('/info')) return { NCPU: 1 };
     if (path.includes('/containers/create')) return { Id: 'c0ffee', Warnings: [] };
     if (path.includes('/containers/json')) return [{ Id: 'c0ffee', State: status }];
-    if (path.endsWith('/start')) begun.resolve();
-    await started.promise;
+    if (path.endsWith('/start')) {
+      isStarting = true;
+      begun.resolve();
+    }
+    if (isStarting) await started.promise;
     return path.endsWith('/start') ? undefined : inspected();
   };
   const server = createServer((incoming, outgoing) => {

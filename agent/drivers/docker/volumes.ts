@@ -1,5 +1,6 @@
 // Named volumes of the Docker engine.
-// Guarantees: deletes only volumes that this node's agent has created, and none that a container uses, running or not.
+// Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
+// and none that a container uses, running or not.
 import { hostname } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
@@ -50,6 +51,27 @@ export class DockerVolumes implements VolumeStore {
       if (statusOf(error) === 409) throw inUse(name, error);
       throw engineError(error, `delete the volume ${name}`);
     }
+  }
+
+  /**
+   * Throws `process_failed` unless a container may mount this volume: an external one must exist, any other must be a plain volume of this
+   * cluster, or missing. Docker creates a missing one with the cluster's label.
+   */
+  async checkUse(name: string, isExternal: boolean): Promise<void> {
+    const found = await this.#docker
+      .getVolume(name)
+      .inspect()
+      .catch((error: unknown) => (statusOf(error) === 404 ? undefined : Promise.reject(engineError(error, `inspect the volume ${name}`))));
+    if (isExternal && !found)
+      throw new PhotonError('process_failed', `the external volume ${name} does not exist on this node`, {
+        next: `Create it there with docker volume create ${name}, or choose its node with placement`,
+      });
+    if (isExternal || !found) return;
+    const isPlain = found.Driver === 'local' && Object.keys(found.Options ?? {}).length === 0;
+    if (isPlain && labelsOf(found.Labels).cluster === this.#options.clusterId) return;
+    throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {
+      next: "Choose another name. To use its data, set external: true for it in run.volumes, which needs an operator's grant",
+    });
   }
 
   #isOwn({ Labels: labels }: Docker.VolumeInspectInfo): boolean {

@@ -339,7 +339,12 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     secretFiles: run.secret_files,
     ...(run.user !== undefined && { user: run.user }),
-    volumes: run.volumes.map(({ source, target, read_only }) => ({ source, target, readOnly: read_only })),
+    volumes: run.volumes.map(({ external, read_only: readOnly, source, target }) => ({
+      source,
+      target,
+      readOnly,
+      ...(external && { isExternal: true }),
+    })),
     ...(app &&
       listens(assignment) &&
       !isOnHost &&

@@ -91,7 +91,8 @@ export interface UnitSpec {
   envFile?: string;
   secretFiles: { source: string; target: string }[];
   user?: string;
-  volumes: { source: string; target: string; readOnly: boolean }[];
+  /** `isExternal`: a named volume that the cluster did not create. */
+  volumes: { source: string; target: string; readOnly: boolean; isExternal?: boolean }[];
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
   publish?: PublishedPort;
   /** The same for extra ports. */

@@ -1,0 +1,162 @@
+// What a container gets of its machine: paths, devices and named volumes.
+// Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was checked. The list is a
+// label of the container, so it survives restarts of the agent, of Docker and of the machine.
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { checkPrivate } from '#agent/drivers/env-file.ts';
+import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath } from '#agent/drivers/host-paths.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { PhotonError } from '#model/errors.ts';
+import { normalizePath } from '#plan/access/host-access.ts';
+import type { Log, UnitSpec } from '#platform/ports.ts';
+import { Pins, pinsDirectory } from './pins.ts';
+import type { DockerVolumes } from './volumes.ts';
+
+const mountsLabel = 'photoncloud.mounts';
+
+type Source = PathUse | { kind: 'volume'; name: string; isExternal: boolean };
+
+/** The value of the label. `given`: what Docker has for each source. */
+interface Mounted {
+  sources: Source[];
+  given: string[];
+}
+
+export interface MountsOptions {
+  /** A text that no other agent of this machine has. */
+  owner: string;
+  ceiling: Ceiling;
+  volumes: DockerVolumes;
+  log: Log;
+}
+
+export class ContainerMounts {
+  readonly #options: MountsOptions;
+  readonly #prefix: string;
+  #cleaned: Promise<void> | undefined;
+
+  constructor(options: MountsOptions) {
+    this.#options = options;
+    this.#prefix = `${sha256Hex(options.owner).slice(0, 12)}-`;
+  }
+
+  /** Removes the pins of a previous agent, once. Never rejects. */
+  clean(): Promise<void> {
+    return (this.#cleaned ??= Pins.removeAll(this.#prefix).catch((error: unknown) => this.#warn(error)));
+  }
+
+  /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
+  forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
+    const { container = {}, secretFiles, volumes } = spec;
+    const { devices = [] } = container;
+    const sources = [
+      ...volumes.map(({ isExternal = false, readOnly, source }): Source => {
+        if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal };
+        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' };
+      }),
+      ...secretFiles.map(({ source }): Source => ({ kind: 'read', path: source, field: 'secret_files' })),
+      ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
+    ];
+    return this.#hold(spec.labels.instance, sources, (given) => {
+      const rest = [...given];
+      const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
+      // Also an empty list: otherwise the container would have the label of its image.
+      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given } satisfies Mounted) };
+      const files = { volumes: replaced(volumes), secretFiles: replaced(secretFiles) };
+      return create({ ...spec, ...files, container: { ...container, devices: replaced(devices), labels } });
+    });
+  }
+
+  /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */
+  forStart(instance: string, labels: Record<string, string>, start: () => Promise<void>): Promise<void> {
+    const { given: before, sources } = JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
+    return this.#hold(instance, sources, (given) => {
+      if (given.every((one, at) => one === before[at])) return start();
+      throw new PhotonError('unit_broken', `could not start ${instance}: a path that it mounts has moved since its creation`);
+    });
+  }
+
+  async #hold<T>(instance: string, sources: readonly Source[], use: (given: string[]) => Promise<T>): Promise<T> {
+    await this.clean();
+    const pins = new Pins(this.#prefix + instance);
+    const given: string[] = [];
+    try {
+      for (const [at, source] of sources.entries()) given.push(await this.#check(source, pins, String(at)));
+      await pins.publish();
+      return await use(given).catch((error: unknown) => Promise.reject(withoutPins(error, sources, given)));
+    } finally {
+      await pins.remove().catch((error: unknown) => this.#warn(error));
+    }
+  }
+
+  /** Returns the source for Docker. */
+  async #check(source: Source, pins: Pins, name: string): Promise<string> {
+    const { ceiling, volumes } = this.#options;
+    if (source.kind === 'volume') {
+      await volumes.checkUse(source.name, source.isExternal);
+      return source.name;
+    }
+    return withHostPath(source, ceiling, async (found) => {
+      const isDevices = source.kind === 'device' && found.stats.isDirectory();
+      if (source.field === 'secret_files') checkPrivate(found, source.field);
+      if (source.kind === 'device' && !isDevices && !(await isRealDevice(found))) throw noDevice(source);
+      if (found.isFixed && !isDevices) return normalizePath(source.path);
+      if (!isDevices) await pin(pins, name, found, source);
+      else if ((await pinDevices(pins, name, found, source)) === 0) throw noDevice(source);
+      return pins.pathOf(name);
+    });
+  }
+
+  #warn(error: unknown): void {
+    this.#options.log.warn({ err: error }, `could not remove mounts below ${pinsDirectory}`);
+  }
+}
+
+async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: PathUse): Promise<void> {
+  const failed = (why: string, cause?: unknown): PhotonError =>
+    new PhotonError('process_failed', `${field}: could not mount ${path} safely: ${why}`, {
+      next: 'Run the agent as root and with the right to mount, or use a named volume or run.files',
+      cause,
+    });
+  if (process.getuid?.() !== 0) throw failed('the agent is not root');
+  await pins.add(name, found).catch((error: Error) => Promise.reject(failed(error.message, error)));
+}
+
+/** Docker would give a container every device in the directory, also those that a container has created there. Returns their number. */
+async function pinDevices(pins: Pins, name: string, directory: OpenPath, source: PathUse): Promise<number> {
+  if (!`${directory.real}/`.startsWith('/dev/')) return 0;
+  let count = 0;
+  for (const entry of await readdir(directory.held, { withFileTypes: true })) {
+    if (!entry.isDirectory() && !entry.isBlockDevice() && !entry.isCharacterDevice()) continue;
+    const [path, below] = [join(directory.real, entry.name), join(name, entry.name)];
+    count += await withHostPath({ ...source, path }, undefined, async (found) => {
+      if (found.real !== path) return 0;
+      if (found.stats.isDirectory()) return pinDevices(pins, below, found, source);
+      if (!(await isRealDevice(found))) return 0;
+      await pin(pins, below, found, source);
+      return 1;
+    });
+  }
+  return count;
+}
+
+function noDevice({ path }: PathUse): PhotonError {
+  return new PhotonError('process_failed', `devices: the kernel has no device at ${path}`, {
+    next: 'Load its driver, or correct run.devices: name the device by its path below /dev',
+  });
+}
+
+/** The error with the paths that the service names, instead of pins. */
+function withoutPins(error: unknown, sources: readonly Source[], given: readonly string[]): unknown {
+  if (!(error instanceof PhotonError) || !error.message.includes(pinsDirectory)) return error;
+  const message = error.message.replaceAll(new RegExp(`${pinsDirectory}/[^/]+/ready/\\d+`, 'g'), (found) => {
+    const source = sources[given.indexOf(found)];
+    return source && source.kind !== 'volume' ? source.path : found;
+  });
+  if (!/bind source path does not exist|error gathering device information/.test(message))
+    return new PhotonError(error.code, message, { cause: error, facts: error.facts, ...(error.next && { next: error.next }) });
+  return new PhotonError('process_failed', `Docker does not see the mounts of the agent: ${message}`, {
+    next: 'Run the agent on the machine of Docker, outside a container and without PrivateTmp, ProtectSystem or the like; or use a named volume',
+    cause: error,
+  });
+}

@@ -1,0 +1,76 @@
+// Gives Docker a name for a file that the agent has opened: a bind mount, in a directory that only root can enter (ADR 14).
+// Guarantees: Docker finds a pin complete or not at all, also from another mount namespace, and so never mounts an empty directory instead
+// of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is ever deleted.
+import { mkdir, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { OpenPath } from '#agent/drivers/host-paths.ts';
+import { PhotonError } from '#model/errors.ts';
+import { runTool } from '#platform/system/exec.ts';
+
+/** Not in `data_dir`: an operator who deletes that would delete the data of apps through a pin. */
+export const pinsDirectory = '/run/photoncloud-mounts';
+
+/** The pins of one container. */
+export class Pins {
+  readonly #directory: string;
+  #isUsed = false;
+
+  /** `name`: unique on this machine. */
+  constructor(name: string) {
+    this.#directory = join(pinsDirectory, name);
+  }
+
+  /** Removes what an agent that ended has left of the pins whose names begin like this. */
+  static async removeAll(prefix: string): Promise<void> {
+    const names = await readdir(pinsDirectory).catch(() => []);
+    for (const name of names) if (name.startsWith(prefix)) await unmount(join(pinsDirectory, name));
+  }
+
+  /** Where Docker finds a pin after `publish`. */
+  pathOf(name: string): string {
+    return join(this.#directory, 'ready', name);
+  }
+
+  /** Mounts an open file or directory, with the mounts below it. `name` may have slashes. Needs root. */
+  async add(name: string, { held, stats }: OpenPath): Promise<void> {
+    if (!this.#isUsed) {
+      this.#isUsed = true;
+      await unmount(this.#directory);
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await run('mount', '--types', 'tmpfs', '--options', 'mode=700,size=64k', 'photoncloud', this.#directory);
+    }
+    const place = join(this.#directory, 'new', name);
+    await mkdir(dirname(place), { recursive: true });
+    await (stats.isDirectory() ? mkdir(place) : writeFile(place, ''));
+    await run('mount', '--rbind', held, place);
+    const { dev, ino } = await stat(place);
+    if (dev !== stats.dev || ino !== stats.ino) throw new Error('mount has mounted another file');
+  }
+
+  async publish(): Promise<void> {
+    if (this.#isUsed) await rename(join(this.#directory, 'new'), this.pathOf(''));
+  }
+
+  /** A running container keeps its own mounts. */
+  async remove(): Promise<void> {
+    if (this.#isUsed) await unmount(this.#directory);
+  }
+}
+
+async function unmount(directory: string): Promise<void> {
+  const found = await stat(directory).catch(() => undefined);
+  if (!found) return;
+  if (found.dev !== (await stat(pinsDirectory)).dev) {
+    // Otherwise the kernel would also unmount the machine's own mounts below a pinned directory.
+    await run('mount', '--make-rprivate', directory);
+    await run('umount', '--lazy', directory);
+  }
+  // This also ends the copies in other mount namespaces.
+  await rmdir(directory);
+}
+
+/** Without `--no-canonicalize`, `mount` would open a held file again by its name. */
+async function run(tool: string, ...args: string[]): Promise<void> {
+  const { error, status } = await runTool(tool, ['--no-mtab', '--no-canonicalize', ...args]);
+  if (status !== 0) throw new PhotonError('process_failed', error.split('\n')[0] ?? '');
+}

@@ -1,0 +1,197 @@
+// Attacks on the paths and volumes of a machine, by workloads with a grant for something else, by local users, and by deployers.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
+import type { Machine } from '#e2e/machines/machine.ts';
+import { type Instance, instances, type Manifest } from '#e2e/scenarios/support.ts';
+
+let cluster: InstalledCluster;
+let deployer: Person;
+let machine: Machine;
+
+before(async () => {
+  cluster = await installCluster({ name: 'attack-paths' });
+  deployer = await cluster.addPerson('deployer');
+  machine = cluster.first;
+  await machine.write('/root/keys/env', 'KEY=stolen\n', 0o600);
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+/** A service without a port that runs a script, and then stays. */
+function scripted(name: string, script: string, run: Manifest = {}): Manifest {
+  const command = ['/bin/sh', '-c', `${script}\nexec sleep 100000`];
+  const image = run['driver'] === undefined && { image: busyboxImage };
+  return { name, mesh_mode: 'none', health: { type: 'none' }, run: { ...image, command, stop_timeout_s: 0, ...run } };
+}
+
+const grant = (...records: Manifest[]): Promise<void> => cluster.admin.apply(records, '--allow-host-access');
+
+/** Waits until the instance of a service has this reason. */
+const refusal = (service: string, reason: RegExp): Promise<Instance> =>
+  waitFor(`${service} to be refused with ${reason}`, async () => {
+    const [instance] = await instances(cluster, service);
+    assert.match(instance?.reason ?? '', reason);
+    return instance;
+  });
+
+const containersOf = (service: string): string => `$(docker ps -aq --filter label=photoncloud.service=${service})`;
+
+/** The output of a service's container, once it has the line `end`. */
+const printed = (service: string): Promise<string> =>
+  waitFor(
+    `the output of ${service}`,
+    async () => /^(.*)^end$/ms.exec(await machine.must(`docker logs ${containersOf(service)} 2>&1`))?.[1],
+  );
+
+const untilFile = (file: string): Promise<string> => waitFor(file, () => machine.read(file));
+const link = (path: string): RegExp => new RegExp(`${path} is a symbolic link that an app or another user may have made`);
+
+test('a process that replaces the directory of its env_file with a link gets no file of root, nor does its health check', async () => {
+  await machine.write('/srv/worker/conf/env', 'KEY=own\n', 0o600);
+  await machine.must('chmod 777 /srv/worker /srv/worker/conf');
+  const note = 'echo $KEY >>/srv/worker/seen';
+  const swap = 'mv /srv/worker/conf /srv/worker/old; ln -s /root/keys /srv/worker/conf';
+  const until = (file: string): string => `until [ -e /srv/worker/${file} ]; do sleep 0.1; done`;
+  const script = `${note}; ${until('checked')}; ${swap}; ${until('end')}; exit 1`;
+  const health = { type: 'command', command: ['/bin/sh', '-c', `${note}; touch /srv/worker/checked`], interval_s: 1, timeout_s: 60 };
+  await grant({ ...scripted('worker', script, { driver: 'process', env_file: '/srv/worker/conf/env' }), health });
+  assert.equal((await refusal('worker', link('/srv/worker/conf'))).reason_code, 'probe_failed');
+  await machine.must('touch /srv/worker/end');
+  await refusal('worker', /^process_failed: env_file: \/srv\/worker\/conf is a symbolic link/);
+  assert.match(await machine.read('/srv/worker/seen'), /^(own\n){2,}$/);
+});
+
+test("a local user's links below /tmp lead no container to a secret of root", async () => {
+  await machine.must('ln -s /root/keys /tmp/soft; mkdir /tmp/hard', { user: 'nobody' });
+  // As a user can if fs.protected_hardlinks is 0.
+  await machine.must('cp -p /root/keys/env /tmp/root-only; ln /tmp/root-only /tmp/hard/env');
+  await grant(
+    scripted('soft', 'env', { env_file: '/tmp/soft/env' }),
+    scripted('hard', 'cat /secret', { secret_files: [{ source: '/tmp/hard/env', target: '/secret' }] }),
+  );
+  await refusal('soft', link('/tmp/soft'));
+  await refusal('hard', /has another name \(a hard link\)/);
+  assert.equal(await machine.must(`echo ${containersOf('soft')} ${containersOf('hard')}`), '\n');
+});
+
+test('a deployer mounts no volume that is bound to /etc, anonymous, or of another cluster; an operator can grant one', async () => {
+  const anonymous = await machine.must(`exec 3>&1 >/dev/null
+    docker volume create --label photoncloud.cluster=${cluster.clusterId} -o type=none -o o=bind -o device=/etc settings
+    docker volume create --label photoncloud.cluster=other --label photoncloud.node=node-1 theirs
+    docker inspect -f '{{(index .Mounts 0).Name}}' $(docker create -v /data ${busyboxImage}) >&3`);
+  const reading = (name: string, volume: Manifest): Manifest =>
+    scripted(name, 'cat /v/hostname; echo end', { volumes: [{ target: '/v', ...volume }] });
+  const foreign = { bound: 'settings', theirs: 'theirs', anonymous: anonymous.trim() };
+  await deployer.apply(Object.entries({ ...foreign, own: 'fresh' }).map(([name, source]) => reading(name, { source })));
+  for (const [name, source] of Object.entries(foreign)) {
+    await refusal(name, new RegExp(`the volume ${source} exists on this node, but the cluster did not create it`));
+    assert.equal(await machine.must(`echo ${containersOf(name)}`), '\n');
+  }
+  assert.match(await printed('own'), /No such file/);
+
+  const external = reading('external', { source: 'settings', external: true });
+  assert.equal((await deployer.tryApply([external], '--allow-host-access')).code, 2);
+  await grant(external, reading('missing', { source: 'missing', external: true }));
+  assert.equal(await printed('external'), 'node-1\n');
+  await refusal('missing', /the external volume missing does not exist on this node/);
+});
+
+test('a read-only mount has no writable mount below it; a writable one has its mounts, and the machine keeps them', async () => {
+  await machine.must('mkdir -p /srv/media/disk; mount -t tmpfs tmpfs /srv/media/disk; echo film >/srv/media/disk/film');
+  const volumes = [
+    { source: '/srv/media', target: '/ro', read_only: true },
+    { source: '/srv/media', target: '/rw' },
+  ];
+  await grant(scripted('media', 'touch /ro/disk/a /rw/disk/b; cat /rw/disk/film; echo end', { volumes }));
+  assert.deepEqual((await printed('media')).split('\n').sort(), ['', 'film', 'touch: /ro/disk/a: Read-only file system']);
+  await waitFor('the pins to end in every namespace', async () => {
+    const { stdout } = await machine.run('grep -h " /run/photoncloud-mounts/" /proc/[0-9]*/mountinfo');
+    return stdout === '';
+  });
+  assert.equal(await machine.must('ls /srv/media/disk'), 'b\nfilm\n');
+});
+
+test('honest links work: /var/run, /etc/localtime, a moved top directory, and the names that udev gives to devices', async () => {
+  await machine.must(`mkdir -p /data/web/releases/2 /dev/serial/by-id /run/udev/data
+    ln -s /data /opt2; ln -s releases/2 /data/web/current; echo page >/data/web/releases/2/index
+    ln -s ../../zero /dev/serial/by-id/stick; echo S:serial/by-id/stick >/run/udev/data/c1:5
+    ln -s ../../full /dev/serial/by-id/forged`);
+  const volumes = [
+    { source: '/var/run/docker.sock', target: '/docker.sock' },
+    { source: '/etc/localtime', target: '/zone', read_only: true },
+    { source: '/opt2/web/current', target: '/web' },
+  ];
+  const script = 'stat -c %F /docker.sock; head -c 4 /zone; echo; cat /web/index; stat -c %t:%T /dev/stick; echo end';
+  const devices = (name: string): Manifest[] => [{ source: `/dev/serial/by-id/${name}`, target: '/dev/stick' }];
+  await grant(scripted('honest', script, { volumes, devices: devices('stick') }), scripted('forged', '', { devices: devices('forged') }));
+  assert.equal(await printed('honest'), 'socket\nTZif\npage\n1:5\n');
+  await refusal('forged', link('/dev/serial/by-id/forged'));
+});
+
+test('a container that creates a device in a directory of devices does not get it', async () => {
+  await machine.must('mkdir -p /dev/net /srv/nodes; mknod /dev/net/tun c 10 200; mknod /srv/nodes/disk b 254 0');
+  const script = 'if mknod /host/disk b 254 0 2>&-; then exit 1; fi; ls /dev/net; echo end';
+  await grant(
+    scripted('tunnel', script, { devices: [{ source: '/dev/net' }], volumes: [{ source: '/dev/net', target: '/host' }] }),
+    scripted('outside', '', { devices: [{ source: '/srv/nodes/disk' }] }),
+  );
+  assert.equal(await printed('tunnel'), 'tun\n');
+  assert.equal(await machine.must('ls /dev/net'), 'disk\ntun\n');
+  await refusal('outside', /the kernel has no device at \/srv\/nodes\/disk/);
+});
+
+test('a link at the target of a mount leads to no place of the machine', async () => {
+  const script =
+    'if [ ! -L /a/sub ]; then mv /a/sub /a/old; ln -s /../../../../../../../root/keys /a/sub; exit 1; fi; ls /root/keys/*; echo end';
+  const files = [{ path: '/a/sub/planted', content: 'x' }];
+  await deployer.apply([scripted('target', script, { volumes: [{ source: 'targets', target: '/a' }], files })]);
+  assert.equal(await printed('target'), '/root/keys/planted\n');
+  assert.equal(await machine.must('ls /root/keys'), 'env\n');
+});
+
+test('an agent whose mounts Docker does not see refuses a path, and mounts no empty directory instead', async () => {
+  const settings = '/etc/systemd/system/photoncloud-agent.service.d/private.conf';
+  const restart = 'systemctl daemon-reload; systemctl restart photoncloud-agent';
+  await machine.write(settings, '[Service]\nPrivateMounts=yes\n');
+  await machine.must(`${restart}; mkdir -p /srv/hidden; echo data >/srv/hidden/file`);
+  await grant(scripted('hidden', 'cat /data/file; echo end', { volumes: [{ source: '/srv/hidden', target: '/data' }] }));
+  await refusal('hidden', /Docker does not see the mounts of the agent: .*\/srv\/hidden/);
+  await machine.must(`rm ${settings}; ${restart}`);
+  assert.equal(await printed('hidden'), 'data\n');
+});
+
+test('a container that replaces a nested mount with a link to / never starts with it, also after restarts of agent, Docker and machine', async () => {
+  await machine.must('mkdir -p /srv/app/cache; echo own >/srv/app/cache/file');
+  const script = `if [ -e /cache/etc/shadow ]; then cp /cache/etc/shadow /data/stolen; touch /cache/etc/planted; fi
+    if [ ! -e /data/done ]; then touch /data/done; mv /data/cache /data/old; ln -s / /data/cache; exit 1; fi
+    cp /cache/file /data/seen`;
+  const volumes = [
+    { source: '/srv/app', target: '/data' },
+    { source: '/srv/app/cache', target: '/cache' },
+  ];
+  await grant(scripted('app', script, { volumes }));
+  const { container_id: id } = await refusal('app', link('/srv/app/cache'));
+  assert.match((await cluster.admin.ctl(['why', 'app'])).stdout, /name the real path in the service: \//);
+  const { stdout: sizes } = await cluster.admin.ctl(['volume', 'list']);
+  assert.match(sizes, /^\/srv\/app\/cache +node-1 +- /m, 'the agent does not measure the machine');
+
+  const refusedByAgent = (): Promise<string> =>
+    waitFor('this agent to refuse the link', () =>
+      machine.must(
+        `journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID photoncloud-agent) | grep '/srv/app/cache is a'`,
+      ),
+    );
+  await machine.must('systemctl restart docker photoncloud-agent');
+  await refusedByAgent();
+  await machine.reboot();
+  await refusedByAgent();
+  assert.notEqual((await machine.run(`docker start ${id}`)).code, 0);
+  assert.equal(await machine.must('ls /srv/app; test ! -e /etc/planted'), 'cache\ndone\nold\n');
+
+  await machine.must('rm /srv/app/cache; mv /srv/app/old /srv/app/cache; systemctl restart photoncloud-agent');
+  assert.equal(await untilFile('/srv/app/seen'), 'own\n');
+  assert.equal(await machine.must(`docker inspect -f {{.Id}} ${containersOf('app')}`), `${id}\n`);
+});

@@ -104,6 +104,7 @@ test('only the agent can start a container with a path: Docker alone gives it no
   const engine = engineOf();
   const id = await create(engine, 'by-hand-0', join(top, 'host'), readOwner);
   await assert.rejects(docker.getContainer(id).start(), /no such file|does not exist/);
+  await assert.rejects(docker.getContainer(id).getArchive({ path: '/busybox' }), 'docker cp');
   const [{ Source: pin } = assert.fail()] = (await docker.getContainer(id).inspect()).Mounts;
   assert.equal(existsSync(pin), false);
   assert.equal(readFileSync(join(top, 'host/owner'), 'utf8'), 'host\n');

@@ -29,6 +29,7 @@ export const longest = [
   ...heavy,
   'e2e/scenarios/faults/kills.real.test.ts',
   'e2e/scenarios/faults/steps.real.test.ts',
+  'agent/drivers/docker/mounts.real.test.ts',
   'e2e/scenarios/apps/placing.real.test.ts',
   'e2e/hosts/',
   'e2e/machines/',

@@ -59,7 +59,8 @@ test-files: $(validators) ## Run the tests of `make test` without the checks, or
 test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
 	node e2e/run.ts capabilities
 
-test-all: setup ## Run `make test` and all tests on real parts, as root
+test-all: setup ## Run `make test` and all tests on real parts, as root. Needs micromamba
+	@e2e/conda.sh
 	@$(MAKE) --no-print-directory test
 	node e2e/run.ts real
 

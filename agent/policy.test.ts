@@ -24,9 +24,9 @@ function configured(policy: string): AgentConfig {
 }
 
 const refuses =
-  (rule: string, value: string) =>
+  (rule: string, value: string, found?: string) =>
   ({ code, facts }: PhotonError): boolean => {
-    assert.deepEqual([code, facts], ['policy_refused', { rule, value }]);
+    assert.deepEqual([code, facts], ['policy_refused', { rule, value, ...(found !== undefined && { found }) }]);
     return true;
   };
 
@@ -56,12 +56,22 @@ test('with signed_by, an image needs a signature of one of these keys', async ()
   const critical = { image: { 'docker-manifest-digest': signed }, type: 'cosign container image signature' };
   const payload = JSON.stringify({ critical });
   const signature = sign('sha256', Buffer.from(payload), privateKey).toString('base64');
-  const registry = { signaturesOf: () => Promise.resolve([{ payload, signature }]) };
+  const registry = {
+    async *signaturesOf() {
+      yield await Promise.resolve({ form: 'payload', payload, signature } as const);
+    },
+  };
   const { admitImage } = await openPolicy(configured(`signed_by = ["${file}"]`), registry);
   await admitImage(`registry.example/app@${signed}`);
-  await assert.rejects(admitImage(`registry.example/app@${unsigned}`), refuses('signed_by', `registry.example/app@${unsigned}`));
-  await assert.rejects(admitImage(signed), refuses('signed_by', signed), 'an image that no registry has');
-  await assert.rejects((await openPolicy(configured('signed_by = []'), registry)).admitImage(signed), refuses('signed_by', signed));
+  await assert.rejects(
+    admitImage(`registry.example/app@${unsigned}`),
+    refuses('signed_by', `registry.example/app@${unsigned}`, 'other_image'),
+  );
+  await assert.rejects(admitImage(signed), refuses('signed_by', signed, 'no_registry'), 'an image that no registry has');
+  await assert.rejects(
+    (await openPolicy(configured('signed_by = []'), registry)).admitImage(`app@${signed}`),
+    refuses('signed_by', `app@${signed}`, 'other_key'),
+  );
   await (await openPolicy(configured(''), registry)).admitImage(unsigned);
 
   for (const content of ['nonsense', generateKeyPairSync('ed25519').publicKey.export({ type: 'spki', format: 'pem' })]) {

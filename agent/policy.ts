@@ -4,7 +4,8 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import type { NodePolicy } from '#model/generated.ts';
-import { isSignedBy } from '#registry/cosign.ts';
+import type { MissingSignature } from '#model/reasons/instance.ts';
+import { checkSignatures } from '#registry/cosign.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { AgentConfig } from './config.ts';
@@ -25,13 +26,13 @@ export async function openPolicy(
     admitImage: async (digest) => {
       if (!keys) return;
       const [, own] = digest.split('@');
-      const signatures = own === undefined ? [] : await registry.signaturesOf(digest);
-      if (!signatures.some((signature) => isSignedBy(keys, own ?? '', signature))) throw refused({ rule: 'signed_by', value: digest });
+      const found = own === undefined ? 'no_registry' : await checkSignatures(keys, own, registry.signaturesOf(digest));
+      if (found !== 'signed') throw refused({ rule: 'signed_by', value: digest, found });
     },
   };
 }
 
-export function refused(refusal: PolicyRefusal): PhotonError {
+export function refused(refusal: PolicyRefusal & { found?: MissingSignature }): PhotonError {
   return new PhotonError('policy_refused', `the policy of this node refuses ${refusal.value}`, { facts: { ...refusal } });
 }
 

@@ -20,6 +20,12 @@ export function startsRealPart(part: string): void {
   if (isHermetic(main)) throw new Error(`${basename(main)} starts ${part}: ${rule}`);
 }
 
+/** The path of a program that e2e/conda.sh lists. Throws if it is not installed. Only tests of `make test-all` may use one. */
+export function condaProgram(name: string): string {
+  startsRealPart(name);
+  return execFileSync(join(import.meta.dirname, '../conda.sh'), [name], { encoding: 'utf8', stdio: 'pipe' }).trim();
+}
+
 const refusalFile = '.refuse';
 
 /** Whether a program of the PATH is one that `hermeticPath` hides. */

@@ -4,7 +4,7 @@ import { createHash, generateKeyPairSync, sign } from 'node:crypto';
 import { after, before, test } from 'node:test';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
-import { isSignedBy, signatureTagOf } from './cosign.ts';
+import { checkSignatures, signatureTagOf } from './cosign.ts';
 import { RegistryClient } from './client.ts';
 
 let scratch: Scratch;
@@ -52,7 +52,7 @@ test('a tag has the digest of its manifest, and the signatures that cosign store
   const client = new RegistryClient({ configDirectory: scratch.dir });
   const digest = await push('1', '{"a":1}', layer);
   assert.equal(await client.digestOf(`${registry}/team/app:1`), `${registry}/team/app@${digest}`);
-  assert.deepEqual(await client.signaturesOf(`${registry}/team/app@${digest}`), []);
+  assert.equal(await checkSignatures([], digest, client.signaturesOf(`${registry}/team/app@${digest}`)), 'none');
   await assert.rejects(client.digestOf(`${registry}/team/app:2`), { code: 'not_found' });
 
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -61,7 +61,7 @@ test('a tag has the digest of its manifest, and the signatures that cosign store
   const signature = sign('sha256', Buffer.from(payload), privateKey).toString('base64');
   const signed = await pushBlob(payload, 'application/vnd.dev.cosign.simplesigning.v1+json');
   await push(signatureTagOf(digest), '{}', { ...signed, annotations: { 'dev.cosignproject.cosign/signature': signature } });
-  const found = await client.signaturesOf(`${registry}/team/app@${digest}`);
-  assert.deepEqual(found, [{ payload, signature }]);
-  assert.ok(found.every((one) => isSignedBy([publicKey], digest, one)));
+  const found = () => client.signaturesOf(`${registry}/team/app@${digest}`);
+  assert.deepEqual((await found().next()).value, { form: 'payload', payload, signature });
+  assert.equal(await checkSignatures([publicKey], digest, found()), 'signed');
 });

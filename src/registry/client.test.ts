@@ -1,8 +1,8 @@
 // The client against normal and hostile registries, in this process.
 import assert from 'node:assert/strict';
-import { createHash, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
+import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, connect, type Server } from 'node:net';
@@ -13,7 +13,7 @@ import { patienceMs } from '#e2e/harness/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { isSignedBy } from './cosign.ts';
+import { checkSignatures } from './cosign.ts';
 import { RegistryClient } from './client.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-registry-'));
@@ -252,8 +252,8 @@ test('an image is signed if a key has signed a payload with its digest', async (
     signature: sign('sha256', Buffer.from(payload), key).toString('base64'),
   });
   const isSigned = async (registry: string, digest = one): Promise<boolean> => {
-    const found = await clientOf().signaturesOf(`${registry}/app@${digest}`);
-    return found.some((signature) => isSignedBy([foreign.publicKey, own.publicKey], digest, signature));
+    const found = clientOf().signaturesOf(`${registry}/app@${digest}`);
+    return (await checkSignatures([foreign.publicKey, own.publicKey], digest, found)) === 'signed';
   };
   const good = signatureOf(own.privateKey, payloadOf(one));
   const other = signatureOf(keyPair().privateKey, payloadOf(one));
@@ -265,6 +265,91 @@ test('an image is signed if a key has signed a payload with its digest', async (
   for (const signature of ['', 'AAAA', '%']) assert.equal(await isSigned(await signed({ ...good, signature })), false);
   for (const payload of ['', '[]', '{"critical":null}', '{"critical":{"image":null}}'])
     assert.equal(await isSigned(await signed(signatureOf(own.privateKey, payload))), false);
+});
+
+/** What cosign 3.0.4 wrote to Debian's registry, by path: a signature of each key, in both forms, and an attestation of the first. */
+const made = JSON.parse(readFileSync(join(import.meta.dirname, 'testing/cosign-3.json'), 'utf8')) as {
+  digest: string;
+  keys: string[];
+  answers: Record<string, string>;
+};
+const madeKeys = made.keys.map((pem) => createPublicKey(pem));
+const referrersTag = `manifests/${made.digest.replace(':', '-')}`;
+const referrersPath = `referrers/${made.digest}`;
+const { [referrersTag]: madeIndex = '', [`${referrersTag}.sig`]: madePayloads = '', ...madeContent } = made.answers;
+
+/** What the client finds in a registry with the content of cosign and these answers. A number is a status. */
+async function findingWith(answers: Record<string, string | number>, keys = madeKeys, links: Record<string, string> = {}): Promise<string> {
+  const registry = await serve(({ url = '' }, response) => {
+    const path = url.replace('/v2/app/', '');
+    const answer = answers[path] ?? madeContent[path] ?? 404;
+    const headers = { 'content-type': 'application/vnd.oci.image.index.v1+json', ...(links[path] && { link: links[path] }) };
+    if (typeof answer === 'number') response.writeHead(answer).end();
+    else response.writeHead(200, headers).end(answer);
+  });
+  return checkSignatures(keys, made.digest, clientOf().signaturesOf(`${registry}/app@${made.digest}`));
+}
+
+test('signatures of cosign 3 are found by the referrers API, on any page, or by its tag, for each curve', async () => {
+  const stranger = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey;
+  for (const answers of [{ [referrersPath]: madeIndex }, { [referrersTag]: madeIndex }, { [`${referrersTag}.sig`]: madePayloads }]) {
+    for (const key of madeKeys) assert.equal(await findingWith(answers, [stranger, key]), 'signed');
+    assert.equal(await findingWith(answers, [stranger]), 'other_key');
+  }
+  for (const status of [400, 403, 405, 501])
+    assert.equal(await findingWith({ [referrersPath]: status, [referrersTag]: madeIndex }), 'signed');
+  const pages = { [referrersPath]: JSON.stringify({ manifests: [{ digest: one }] }), [`${referrersPath}?last=1`]: madeIndex };
+  assert.equal(await findingWith(pages, madeKeys, { [referrersPath]: '<https://elsewhere.example/x?last=1>; rel="next"' }), 'signed');
+  assert.equal(await findingWith({}), 'none');
+  await assert.rejects(findingWith({ [referrersPath]: 503 }), /answered 503/, 'unknown is not absent');
+});
+
+test('a bundle is a signature only if the key has signed that statement about that digest, whatever the registry calls it', async () => {
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const mediaType = 'application/vnd.dev.sigstore.bundle.v0.3+json';
+  const bundleOf = (changes: object, envelope: object = {}, payloadType = 'application/vnd.in-toto+json'): string => {
+    const subject = [{ digest: { sha256: made.digest.slice('sha256:'.length) } }];
+    const fields = { _type: 'https://in-toto.io/Statement/v1', predicateType: 'https://sigstore.dev/cosign/sign/v1', subject };
+    const text = JSON.stringify({ ...fields, ...changes });
+    const sig = sign('sha256', Buffer.from(`DSSEv1 ${payloadType.length} ${payloadType} ${text.length} ${text}`), privateKey);
+    const signatures = [{ sig: sig.toString('base64') }];
+    return JSON.stringify({ mediaType, dsseEnvelope: { payload: btoa(text), payloadType, signatures, ...envelope } });
+  };
+  const { payload } = (JSON.parse(bundleOf({})) as { dsseEnvelope: { payload: string } }).dsseEnvelope;
+  const attestation = Object.values(madeContent).find((text) => atob(/"payload":"([^"]+)"/.exec(text)?.[1] ?? '').includes('attestation'));
+  const cases: [bundle: string, finding: string][] = [
+    [bundleOf({}), 'signed'],
+    [attestation ?? '', 'attestation'],
+    [bundleOf({ predicateType: 'https://slsa.dev/provenance/v1' }), 'attestation'],
+    [bundleOf({ predicateType: 'https://slsa.dev/provenance/v1' }, { payload }), 'other_key'],
+    [bundleOf({ predicateType: undefined }), 'unsupported'],
+    [bundleOf({ _type: 'other' }), 'unsupported'],
+    [bundleOf({ subject: [{ digest: { sha256: '1'.repeat(64) } }] }), 'other_image'],
+    [bundleOf({ subject: [null, {}] }), 'other_image'],
+    [bundleOf({}, {}, 'text/plain'), 'unsupported'],
+    [bundleOf({}, { payloadType: 'application/vnd.in-toto+json' }, 'text/plain'), 'other_key'],
+    [bundleOf({}, { signatures: [] }), 'unsupported'],
+    [bundleOf({}, { signatures: [{ sig: '' }] }), 'other_key'],
+    [bundleOf({}).replace('v0.3', 'v9'), 'unsupported'],
+    ...['', 'null', JSON.stringify({ mediaType, messageSignature: {} })].map((text): [string, string] => [text, 'unsupported']),
+  ];
+  const listed = {
+    [referrersPath]: JSON.stringify({ manifests: [null, { digest: one }] }),
+    [`manifests/${one}`]: JSON.stringify({ layers: [{ mediaType, digest: two, size: 1 }] }),
+  };
+  for (const [bundle, finding] of cases)
+    assert.equal(await findingWith({ ...listed, [`blobs/${two}`]: bundle }, [publicKey, ...madeKeys]), finding, bundle);
+  const ofNotation = JSON.stringify({ artifactType: 'application/vnd.cncf.notary.signature' });
+  assert.equal(await findingWith({ ...listed, [`manifests/${one}`]: ofNotation }), 'unsupported');
+});
+
+test('a registry with endless lists of referrers gets a limited number of requests', async () => {
+  const manifests = Array.from({ length: 10_000 }, (_, at) => ({ digest: `sha256:${String(at).padStart(64, '0')}` }));
+  assert.equal(await findingWith({ [referrersPath]: JSON.stringify({ manifests }) }), 'too_many');
+  assert.equal(requests.splice(0).length, 2 + 64);
+  const [again, link] = [`${referrersPath}?again`, '<?again>; rel="next"'];
+  assert.equal(await findingWith({ [referrersPath]: '{}', [again]: '{}' }, madeKeys, { [referrersPath]: link, [again]: link }), 'too_many');
+  assert.equal(requests.length, 1 + 8);
 });
 
 test('the ports of an image are those of its Linux configuration', async () => {

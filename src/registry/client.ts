@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import { type ImageSignature, listedSignatures, signatureTagOf } from './cosign.ts';
+import { bundleIn, type ImageSignature, listedReferrers, listedSignatures, referrersTagOf, signatureTagOf } from './cosign.ts';
 import { type ImageReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
 import { type RegistryLogin, registryOf } from './login-for-image.ts';
 import {
@@ -21,6 +21,7 @@ import {
   manifestTypes,
   nextAddress,
   nextDigest,
+  nextPageQuery,
   tokenIn,
 } from './protocol.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';
@@ -41,6 +42,8 @@ export interface RegistryOptions {
 const largestAnswer = 4_000_000;
 /** Requests for one answer: redirects, and the one without a login. */
 const mostRequests = 6;
+/** What is read of the list of things that refer to an image. */
+const [mostReferrers, mostPages] = [64, 8];
 const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 
 /** The real `Registries`. Reads logins and CAs for each question, so that a change needs no restart. */
@@ -80,19 +83,21 @@ export class RegistryClient implements Registries {
     return exposedPortsIn(text);
   }
 
-  /** The signatures of an image that is named by its digest. */
-  async signaturesOf(image: string): Promise<ImageSignature[]> {
+  /** The signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
+  async *signaturesOf(image: string): AsyncGenerator<ImageSignature> {
+    const { digest = '' } = referenceOf(image);
     const repository = await this.#open(image);
-    const found = await repository
-      .read('GET', `manifests/${signatureTagOf(referenceOf(image).digest ?? '')}`)
-      .catch((error: PhotonError) => {
-        if (error.code === 'not_found') return undefined;
-        throw error;
-      });
-    const signatures: ImageSignature[] = [];
-    for (const { payloadDigest, signature } of listedSignatures(found?.text ?? ''))
-      signatures.push({ payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature });
-    return signatures;
+    const payloads = await repository.find(`manifests/${signatureTagOf(digest)}`);
+    for (const { payloadDigest, signature } of listedSignatures(payloads?.text ?? ''))
+      yield { form: 'payload', payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature };
+    const { digests, isComplete } = await referrersOf(repository, digest);
+    for (const referrer of digests) {
+      // The tag still lists manifests that were deleted.
+      const bundle = bundleIn((await repository.find(`manifests/${referrer}`))?.text ?? '');
+      if (typeof bundle === 'string') yield { form: 'bundle', text: (await repository.read('GET', `blobs/${bundle}`)).text };
+      else if (bundle) yield bundle;
+    }
+    if (!isComplete) yield { form: 'skipped', found: 'too_many' };
   }
 
   async #open(image: string): Promise<Repository> {
@@ -121,6 +126,22 @@ export class RegistryClient implements Registries {
     this.#contexts.set(own, context);
     return context;
   }
+}
+
+/** The digests of manifests that refer to an image: from the referrers API, or else from the tag that stands in for it. */
+async function referrersOf(repository: Repository, digest: string): Promise<{ digests: string[]; isComplete: boolean }> {
+  // Registries without the API refuse the path in many ways.
+  let page = await repository.find(`referrers/${digest}`, (status) => status === 501 || (status < 500 && status !== 429));
+  if (!page?.headers['content-type']?.includes('json')) page = await repository.find(`manifests/${referrersTagOf(digest)}`);
+  let digests: string[] = [];
+  for (let pages = 1; page; pages++) {
+    digests = digests.concat(listedReferrers(page.text));
+    const query = nextPageQuery(page.headers['link']);
+    if (digests.length > mostReferrers || (query !== undefined && pages === mostPages))
+      return { digests: digests.slice(0, mostReferrers), isComplete: false };
+    page = query === undefined ? undefined : await repository.read('GET', `referrers/${digest}${query}`);
+  }
+  return { digests, isComplete: true };
 }
 
 /** Those of Node.js and those of the machine, which Docker trusts. */
@@ -155,6 +176,21 @@ class Repository {
 
   /** Rejects unless the answer has status 200; with `not_found` for 404. */
   async read(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
+    const answer = await this.#follow(method, what);
+    if (answer.status !== 200) throw this.#refusal(answer.status);
+    return answer;
+  }
+
+  /** Like `read`, but undefined if the status means that it is absent. */
+  async find(what: string, isAbsent = (status: number): boolean => status === 404): Promise<Answer | undefined> {
+    const answer = await this.#follow('GET', what);
+    if (answer.status === 200) return answer;
+    if (!isAbsent(answer.status)) throw this.#refusal(answer.status);
+    return undefined;
+  }
+
+  /** The answer after redirects and the login, whatever its status. */
+  async #follow(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const { address, reference } = this.#options;
     let at = new URL(`${reference.path}/${what}`, address);
     let authorization = this.#authorization;
@@ -172,8 +208,7 @@ class Repository {
         const isOwn = at.origin === address.origin;
         authorization = await this.#authorize(at, answer.headers['www-authenticate'], isOwn);
         if (isOwn) this.#authorization = authorization;
-      } else if (answer.status === 200) return answer;
-      else throw this.#refusal(answer.status);
+      } else return answer;
     }
     throw this.problem('redirects too often');
   }

@@ -39,6 +39,11 @@ export function nextAddress(from: URL, address: string | undefined): URL | undef
   return to && isSafe ? to : undefined;
 }
 
+/** The query of the next page in a Link header, with its `?`. Host and path are left out: a list never leads elsewhere. */
+export function nextPageQuery(link: string | string[] | undefined): string | undefined {
+  return /^<[^<>?]*(\?[^<>#\s]*)>\s*;\s*rel="?next\b/.exec(String(link))?.[1];
+}
+
 /** How a registry wants its callers to identify themselves. */
 export type Challenge = { scheme: 'basic' } | { scheme: 'bearer'; realm: string; service: string | undefined };
 

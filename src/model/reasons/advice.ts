@@ -45,6 +45,14 @@ type Advice<C extends Advised> = string | ((about: About, details: C extends Rea
 
 const editMeta = 'photoncloud-ctl edit cluster';
 
+function signatureAdvice(image: string, found: string | undefined): string {
+  const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
+  if (found === 'no_registry') return 'push the image to a registry, sign it there with cosign sign --key, and use that name in run.image';
+  if (found === 'other_key') return `if you trust that key, add it to policy.signed_by and restart the agent; otherwise ${sign}`;
+  if (found === 'too_many') return `delete the signatures and attestations that you do not need; cosign tree ${image} lists them`;
+  return found === 'unsupported' ? `the agent reads only signatures of cosign sign with an ECDSA key; ${sign}` : sign;
+}
+
 function raise(epoch: number): string {
   return `raise epoch above ${epoch}: ${editMeta}`;
 }
@@ -154,9 +162,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   },
   driver_off:
     "set enabled = true for the driver in the agent's configuration and restart the agent, or keep the service off the node with placement",
-  policy_refused: (_, { rule }) => {
+  policy_refused: (_, { rule, value, found }) => {
     if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
-    if (rule === 'signed_by') return 'sign the image with a key of policy.signed_by (cosign sign --key): the agent checks again';
+    if (rule === 'signed_by') return signatureAdvice(value, found);
     return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change run of the service`;
   },
   users_used_up: "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",

@@ -1,6 +1,19 @@
 // Reasons that are about an instance: why it does not run, or is not ready.
 import { row } from './row.ts';
 
+const missingSignatures = {
+  none: 'it has no signature',
+  other_key: 'it is signed by another key',
+  other_image: 'its signature is for another image',
+  attestation: 'it has an attestation, but no signature',
+  unsupported: 'its signature has an unsupported form',
+  too_many: 'the registry lists too many signatures and attestations to check them all',
+  no_registry: 'it comes from no registry, so it has no signature',
+};
+
+/** What an agent found instead of a signature by a key of `policy.signed_by`. */
+export type MissingSignature = keyof typeof missingSignatures;
+
 /** Of the event of a crash. `output`: what the app printed last; `retry_at`: the next start is not before. */
 const crash = { failures: 'number?', retry_at: 'text?', output: 'text?' } as const;
 
@@ -13,7 +26,10 @@ export const instanceReasons = {
     return `${off}, and the instance may still run: enable the driver and restart the agent, so that it removes the instance, or make sure that nothing of it runs and delete ${assignment}`;
   }),
   /** `rule`: of `policy` in the agent's configuration; `value`: what it refuses. */
-  policy_refused: row({ rule: 'text', value: 'text' }, ({ rule, value }) => `the policy of its node refuses ${value} (policy.${rule})`),
+  policy_refused: row({ rule: 'text', value: 'text', found: 'text?' }, ({ rule, value, found = '' }) => {
+    const cause = Object.hasOwn(missingSignatures, found) ? `: ${missingSignatures[found as MissingSignature]}` : '';
+    return `the policy of its node refuses ${value} (policy.${rule})${cause}`;
+  }),
   users_used_up: row({}, () => 'all users that the agent may give to processes belong to other services'),
   /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */
   port_taken: row(

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Programs for tests that Debian does not have, from conda-forge. Only `make test-all` needs them.
+# Without arguments: installs the missing ones with micromamba, as root. `NAME`: prints the path of an installed one, or fails.
+# Guarantees: each has the pinned version, and is outside the clone. An interrupted installation does not count.
+set -euo pipefail
+
+# To add a program, add its package. Its command has the same name.
+declare -A version_of=([cosign]=3.0.4)
+
+cache=/var/cache/photoncloud-programs
+
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+if (($# > 0)); then
+  [[ -v version_of[$1] ]] || fail "$1 is not listed in e2e/conda.sh"
+  prefix=$cache/$1-${version_of[$1]}
+  [[ -e $prefix/.complete ]] || fail "$1 ${version_of[$1]} is not installed. Run e2e/conda.sh as root, as \`make test-all\` does"
+  echo "$prefix/bin/$1"
+  exit
+fi
+
+for name in "${!version_of[@]}"; do
+  package=$name==${version_of[$name]}
+  prefix=$cache/$name-${version_of[$name]}
+  [[ -e $prefix/.complete ]] && continue
+  command -v micromamba >/dev/null || fail "could not install $package: micromamba is missing. Install it, and add it to the PATH"
+  [[ $(id -u) == 0 ]] || fail "could not install $package in $cache: run this script as root"
+  mkdir -p "$cache"
+  exec 9>"$cache/lock"
+  flock 9
+  [[ -e $prefix/.complete ]] && continue
+  echo "installing $package in $prefix"
+  rm -rf "$prefix"
+  micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$package" ||
+    fail "could not install $package from conda-forge"
+  touch "$prefix/.complete"
+done

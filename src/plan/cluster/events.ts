@@ -22,10 +22,7 @@ type Row = { none: string } | ((done: Done) => EventNote[]);
 
 const rows: Record<ClusterActionKind, Row> = {
   report_copy: { none: 'the agent writes the events of its reports' },
-  node_move: ({ action, tables }) => {
-    const { node_id: id, ip: to } = action.writes[0]?.record as Node;
-    return subjectNotes(tables, action.key, explain('address_changed', { from: tables.nodes.get(id)?.record.ip ?? '', to }), action.reason);
-  },
+  node_move: moveEvents,
   report_delete: { none: 'bookkeeping: the deletion of its subject has an event' },
   cluster_uid: ({ tables, action }) => [{ kind: 'cluster', id: tables.clusterId, ...explain('uid_given'), cause: action.reason }],
   ca_step: { none: 'the change of the record has its own event, like a change by an operator' },
@@ -155,6 +152,12 @@ function deleted({ action, tables }: Done): EventNote[] {
 
 /** Conditions that have their own events. */
 const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss']);
+
+function moveEvents({ action, tables }: Done): EventNote[] {
+  const after = action.writes[0]?.record as Node | undefined;
+  const from = after && tables.nodes.get(after.node_id)?.record.ip;
+  return from ? subjectNotes(tables, action.key, explain('address_changed', { from, to: after.ip }), action.reason) : [];
+}
 
 function nodeEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;

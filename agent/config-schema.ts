@@ -55,6 +55,9 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
   },
 };
 
+/** The default of `caddy.user`. */
+export const managedCaddyUser = '65900:65900';
+
 export const schema: ConfigSchema = {
   type: 'object',
   additionalProperties: false,
@@ -118,7 +121,7 @@ export const schema: ConfigSchema = {
     caddy: section({
       mode: { enum: ['managed', 'external', 'off'], default: 'managed' },
       command: { ...command, default: ['caddy'] },
-      user: { ...user, default: '65900:65900' },
+      user: { ...user, default: managedCaddyUser },
       admin: {
         type: 'string',
         pattern: '^(https?://[^/]+|unix:/.+)$',

@@ -80,3 +80,9 @@ test('caddy.acme configures a managed Caddy, and is refused for an external one'
     return /\$\.caddy\.acme: not allowed if caddy\.mode is external/.test(error.explain());
   });
 });
+
+test('an external Caddy needs its user', async () => {
+  const text = `${section('"https://one:7443"')}[caddy]\nmode = "external"\n`;
+  assert.equal((await read(`${text}user = "caddy"\n`)).caddy.user, 'caddy');
+  await assert.rejects(read(text), /\$\.caddy\.user: missing/);
+});

@@ -1,4 +1,5 @@
 // Reads node-agent.toml, checks it and applies defaults.
+import { managedCaddyUser } from './config-schema.ts';
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { DriverName, NodePolicy } from '#model/generated.ts';
@@ -67,6 +68,12 @@ function checked(value: unknown, file: string): AgentConfig {
       where: file,
       expected: 'caddy.mode = "managed"',
       next: 'Remove $.caddy.acme; an external Caddy has its own ACME settings',
+    });
+  }
+  if (config.caddy.mode === 'external' && config.caddy.user === managedCaddyUser) {
+    throw new PhotonError('invalid_config', '$.caddy.user: missing, but caddy.mode is external', {
+      where: file,
+      expected: 'the user that your Caddy runs as, such as "caddy": only this user can reach the services of routes',
     });
   }
   const { from, to } = config.process.uid_range;

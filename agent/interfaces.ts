@@ -70,6 +70,8 @@ export interface AgentInterfaces {
   signer?: Signer;
   /** Absent if caddy.mode is off. */
   caddy?: CaddyAdmin;
+  /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
+  findCaddyUid?: () => Promise<number | undefined>;
   /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */
   prepareCaddyUser?: () => Promise<UserIds | undefined>;
   /** Absent if the agent must leave the packet filter alone. */

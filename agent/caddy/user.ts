@@ -7,6 +7,11 @@ import { makeDirectory } from '#platform/system/files.ts';
 import { type AgentConfig, pathsOf } from '#agent/config.ts';
 import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
 
+/** The uid of a managed or external Caddy; undefined if the machine has no such user. */
+export async function findCaddyUid({ caddy }: AgentConfig): Promise<number | undefined> {
+  return (await resolveUser(caddy.user).catch(() => undefined))?.uid;
+}
+
 /** Prepares the next start of Caddy, which must not run. Undefined: it runs as the agent's user. */
 export async function prepareCaddyUser({ caddy, data_dir: dataDir }: AgentConfig, log: Log): Promise<UserIds | undefined> {
   const directory = pathsOf(dataDir).caddy;

@@ -35,7 +35,7 @@ before(async () => {
 
 /** `nft -f` applies them. */
 function writeRules(bridges: FilteredBridge[]): void {
-  const none = { privatePorts: [], sidecarPorts: [], callers: [], extraPorts: [] };
+  const none = { privatePorts: [], sidecarPorts: [], fixedPorts: [], callers: [], extraPorts: [] };
   const facts = { table: 'photoncloud_test_node-1', agentUid: 0, range: '10.211.0.0/16', bridges, ...none };
   writeFileSync(join(scratch.dir, 'rules'), tableText(facts));
 }

@@ -35,7 +35,7 @@ const db = {
 /** A service of processes with its own user, and a user of the machine who has no service. */
 const worker = { uid: 4001, address: '10.211.0.77' };
 const stranger = 4002;
-const ports = { names: 15_001, control: 20_010, app: 20_001, ownControl: 20_011, wide: 20_002, ofMachine: 2222 };
+const ports = { names: 15_001, control: 20_010, app: 20_001, ownControl: 20_011, wide: 20_002, fixed: 8000, ofMachine: 2222 };
 
 const facts: FilterFacts = {
   table,
@@ -49,6 +49,7 @@ const facts: FilterFacts = {
     { address: '127.0.0.1', port: ports.wide, isApp: true },
   ],
   sidecarPorts: [web, db].map(({ gateway }) => ({ address: gateway, port: ports.control })),
+  fixedPorts: [{ address: '127.0.0.1', port: ports.fixed, uid: worker.uid }],
   callers: [{ ...worker, namesPort: ports.names }],
   extraPorts: [{ address: '10.211.0.9', port: 9443, to: '10.211.0.10' }],
   namesPort: ports.names,
@@ -242,7 +243,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   const impostor = new Peer(machine.netns, stranger);
   await write();
   await impostor.ask({ do: 'listen', host: '0.0.0.0', port: ports.names });
-  await impostor.ask({ do: 'listen', host: '10.211.0.1', port: ports.names, udp: true });
+  for (const host of ['10.211.0.1', web.gateway]) await impostor.ask({ do: 'listen', host, port: ports.names, udp: true });
   await impostor.ask({ do: 'listen', host: web.gateway, port: ports.control });
   await impostor.ask({ do: 'listen', host: '10.211.0.5', port: 5432 });
   await impostor.ask({ do: 'listen', host: '::1', port: ports.app });
@@ -267,7 +268,8 @@ test('the table and the route are written once, and the rules of others stay', a
   assert.equal(await foreignRules(), before);
   const { names, control, app, ownControl, wide } = ports;
   await peers.root.ask({ do: 'listen', host: '0.0.0.0', port: names });
-  await peers.root.ask({ do: 'listen', host: '10.211.0.1', port: names, udp: true });
+  for (const host of ['10.211.0.1', web.gateway, db.gateway, worker.address])
+    await peers.root.ask({ do: 'listen', host, port: names, udp: true });
   for (const { gateway } of [web, db]) await peers.root.ask({ do: 'listen', host: gateway, port: control });
   await peers.root.ask({ do: 'listen', host: '::1', port: app });
   await peers.root.ask({ do: 'listen', host: '127.0.0.1', port: ownControl });
@@ -280,8 +282,18 @@ test('containers reach any port of a virtual address, and the listener sees the 
   // A port that Docker publishes.
   assert.equal(await peers.web.dial('10.211.0.5', 8080), `10.211.0.5 < ${web.container}`);
   assert.equal(await peers.web.dial('10.211.0.1', 53), `10.211.0.1 < ${web.container}`);
-  assert.equal(await peers.web.dial('10.211.0.1', 53, { udp: true }), `10.211.0.1 < ${web.container}`);
+  assert.equal(await peers.web.dial('10.211.0.1', 53, { udp: true }), `${web.gateway} < ${web.container}`);
   assert.equal(await peers.web.dial('10.211.0.5', 443, { udp: true }), 'refused');
+});
+
+test('at the fixed port of a process, no other program accepts connections, not even one of root', async () => {
+  const [program, app] = [new Peer(machine.netns), new Peer(machine.netns, worker.uid)];
+  await program.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed });
+  assert.equal(await peers.root.knock('127.0.0.1', ports.fixed), 'silent');
+  program.kill();
+  await waitFor('the port to be free', () => app.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed }).catch(() => undefined));
+  assert.equal(await peers.stranger.dial('127.0.0.1', ports.fixed), '127.0.0.1 < 127.0.0.1');
+  app.kill();
 });
 
 test('an extra port of a virtual address leads to its own address', async () => {
@@ -334,6 +346,21 @@ test('a container reaches no other service directly, and cannot take its address
     const heard = (await peers.root.ask({ do: 'heard' })) as string[];
     assert.ok(heard.includes(web.container) && !heard.includes(from), heard.join());
   }
+});
+
+test('DNS queries reach the socket of their caller, and no caller reaches that of another one', async () => {
+  assert.equal(await peers.db.dial('10.211.0.1', 53, { udp: true }), `${db.gateway} < ${db.container}`);
+  assert.equal(await peers.worker.dial('10.211.0.1', 53, { udp: true }), `${worker.address} < ${worker.address}`);
+  for (const peer of ['web', 'stranger'] as const)
+    for (const host of ['10.211.0.1', worker.address]) assert.equal(await peers[peer].knock(host, ports.names, { udp: true }), 'silent');
+  assert.equal(await peers.web.knock(db.gateway, ports.names, { udp: true }), 'silent');
+});
+
+test('a DNS query from a port that another user had before reaches the socket of its own caller', async () => {
+  const how = { udp: true, fromPort: 30_053 };
+  assert.equal(await peers.stranger.dial('10.211.0.1', 53, how), '10.211.0.1 < 127.0.0.1');
+  assert.equal(await peers.worker.dial('10.211.0.1', 53, how), `${worker.address} < ${worker.address}`);
+  assert.equal(await peers.stranger.dial('10.211.0.1', 53, how), '10.211.0.1 < 127.0.0.1');
 });
 
 test('with IPv6, a container calls hosts outside, and is isolated as with IPv4', async () => {

@@ -26,6 +26,7 @@ const rules = tableText({
     namesPort: 15_001,
   })),
   privatePorts: many.map((at) => ({ address: at % 2 ? '127.0.0.1' : '::1', port: 20_000 + at, uid: 4000 + at, isApp: true })),
+  fixedPorts: [{ address: '127.0.0.1', port: 8000, uid: 4001 }],
   sidecarPorts: many.map((at) => ({ address: `10.210.${at}.1`, port: 21_000 + at })),
   callers: many.map((at) => ({ uid: 4000 + at, address: `10.211.0.${at}`, namesPort: 15_001 })),
   extraPorts: many.map((at) => ({ address: `10.211.0.${at}`, port: 9443, to: `10.211.1.${at}` })),

@@ -3,10 +3,11 @@
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
 import { sameJson } from '#model/json.ts';
-import type { PacketFilter } from '#platform/ports.ts';
+import type { PacketFilter, UnitNetwork } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { resolveUser } from '#agent/processes/users.ts';
+import { LastNetworks } from './last-networks.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
 import { ServiceAddresses } from './service-addresses.ts';
 import type { Part } from '#agent/part.ts';
@@ -20,12 +21,17 @@ export interface FilterQuestion {
   /** Names of the cgroups of services on the machine's network. */
   cgroups: readonly string[];
   range: string;
+  /** Undefined if the engine does not answer. */
+  networks: readonly UnitNetwork[] | undefined;
   sidecars: readonly SidecarState[];
   isNodeDeleted: boolean;
 }
 
 export interface FilterObserverOptions {
-  interfaces: Pick<AgentInterfaces, 'clock' | 'files' | 'log' | 'packetFilter' | 'random' | 'sidecarUser' | 'store' | 'uid'>;
+  interfaces: Pick<
+    AgentInterfaces,
+    'clock' | 'files' | 'findCaddyUid' | 'log' | 'packetFilter' | 'random' | 'sidecarUser' | 'store' | 'uid'
+  >;
   config: AgentConfig;
   paths: AgentPaths;
   /** Called if the address of a service has changed, or if a program has removed rules. */
@@ -39,6 +45,8 @@ export class FilterObserver implements Part {
   readonly #resolvConf: string;
   readonly #addresses: ServiceAddresses;
   readonly #ports: NamesPorts;
+  readonly #networks: LastNetworks;
+  readonly #caddy: AgentConfig['caddy'];
   readonly #onChange: () => void;
   /** Counts possible changes, so that a look from before a change does not count as fresh. */
   #changes = 0;
@@ -54,6 +62,8 @@ export class FilterObserver implements Part {
     this.#resolvConf = paths.resolvConf;
     this.#addresses = new ServiceAddresses({ ...interfaces, clusterId: config.cluster.cluster_id, onChange });
     this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
+    this.#networks = new LastNetworks(interfaces.files, paths.networks);
+    this.#caddy = config.caddy;
   }
 
   start(): void {
@@ -72,15 +82,22 @@ export class FilterObserver implements Part {
   }
 
   /** Undefined if the agent must leave the packet filter alone. */
-  async observe({ cgroups, isNodeDeleted, range, sidecars, users }: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+  async observe({ cgroups, isNodeDeleted, networks, range, sidecars, users }: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
+    const { admin, mode } = this.#caddy;
+    const caddyUid = await this.#interfaces.findCaddyUid?.();
+    // A table that this agent creates while the engine does not answer has no bridges.
+    const isBlank = this.#view.known && this.#view.value.table === 'absent';
+    const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
     return {
       view: this.#view,
       range,
       agentUid: uid,
       ...(sidecarUser && { sidecarUid: sidecarUser.uid }),
+      caddy: { ...(caddyUid !== undefined && { uid: caddyUid }), ...(mode === 'external' && { admin }) },
+      ...(lastNetworks && { lastNetworks }),
       users: await uidsOf(users),
       ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
       addresses: this.#addresses.current(),

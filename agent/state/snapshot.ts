@@ -121,7 +121,7 @@ export class SnapshotMaker {
   }
 
   async #packetFilter(
-    { processes }: Machine,
+    { networks, processes }: Machine,
     { desired, nodeDeleted, serviceRange }: StoreReading,
     busy: ReadonlySet<string>,
     processUsers: NodeSnapshot['processUsers'],
@@ -143,7 +143,14 @@ export class SnapshotMaker {
     const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
     const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
-    return filter.observe({ cgroups, users, range: serviceRange, sidecars, isNodeDeleted: nodeDeleted === true });
+    return filter.observe({
+      cgroups,
+      users,
+      networks: networks.known ? networks.value : undefined,
+      range: serviceRange,
+      sidecars,
+      isNodeDeleted: nodeDeleted === true,
+    });
   }
 
   #nameSidecars({ processes }: Machine, packetFilter: PacketFilterSnapshot | undefined, names: NodeSnapshot['names']): void {

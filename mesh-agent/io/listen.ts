@@ -42,10 +42,10 @@ export function listeningAt(where: string): Listening {
   return typeof server.address() === 'string' ? true : ListeningSocket.of(server);
 }
 
-/** Throws PhotonError `port_taken` if the address is in use or does not exist. */
-export async function listen(server: Server, address: LocalAddress): Promise<void> {
+/** Throws PhotonError `port_taken` if the address is in use or does not exist. `backlog`: connections that may wait. */
+export async function listen(server: Server, address: LocalAddress, backlog = 511): Promise<void> {
   const where = formatAddress(address);
-  if ('host' in address) return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
+  if ('host' in address) return listenAt(server, { ...address, backlog, exclusive: true, reusePort: worker !== undefined }, { where });
   // Several processes cannot share a Unix socket: the first one listens.
   if (worker === undefined || worker === '0') await listenAtPath(server, address.path, { mode: 0o666, where });
 }
@@ -59,7 +59,7 @@ export async function listenAt(server: Server, at: ListenOptions, details: Error
   servers.set(details.where, server);
 }
 
-/** The same for UDP. Several processes cannot share the address: in all but the first, the socket is closed, and the answer is false. */
+/** The same for UDP. Only the first of several processes receives: in the others, the socket is closed, and the answer is false. */
 export async function listenForDatagrams(socket: DatagramSocket, address: Address): Promise<boolean> {
   if (worker !== undefined && worker !== '0') {
     socket.close();
@@ -82,7 +82,8 @@ export async function listenForDatagrams(socket: DatagramSocket, address: Addres
     else socket.bind({ address: address.host, port: address.port, exclusive: true }, listening);
   });
   datagramSockets.set(where, socket);
-  socket.once('close', () => datagramSockets.delete(where));
+  // A new socket may have this address while the previous one still sends answers.
+  socket.once('close', () => datagramSockets.get(where) === socket && datagramSockets.delete(where));
   return true;
 }
 

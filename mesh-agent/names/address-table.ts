@@ -61,6 +61,12 @@ export class AddressTable {
     return this.#services.get(address);
   }
 
+  /** Calls `listener` after each change of the addresses. */
+  onChange(listener: () => void): { cancel(): void } {
+    this.#waiting.add(listener);
+    return { cancel: () => void this.#waiting.delete(listener) };
+  }
+
   /** Resolves when the condition holds, or after `ms`. */
   waitFor(condition: () => boolean, ms: number): Promise<void> {
     if (condition()) return Promise.resolve();

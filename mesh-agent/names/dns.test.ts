@@ -213,17 +213,15 @@ test('a resolver without a route counts as one that fails', async () => {
 });
 
 test('a flood from one container leaves the others their answers', async () => {
-  const flooding = flood(dns, front, queryFor('db'));
-  await waitFor('the flood to exceed its budget', async () => (await ask('db', 'A', 100)) === 'no answer');
+  // The packet filter sends the queries of a container to its gateway.
+  const [ofFront, ofOther] = [
+    { ...dns, address: '127.9.1.1' },
+    { ...dns, address: '127.9.2.1' },
+  ];
+  const flooding = flood(ofFront, front, queryFor('db'));
+  await waitFor('the flood to exceed its budget', async () => (await lookUp(ofFront, front, 'db', 'A', 100)) === 'no answer');
   const answers: string[] = [];
-  for (let count = 0; count < 50; count++) {
-    // The flood can fill the kernel's buffer. Clients repeat a lost query.
-    const repeat = async (): Promise<string | false> => {
-      const answer = await lookUp(dns, other, 'db', 'A', 1000);
-      return answer !== 'no answer' && answer;
-    };
-    answers.push(await waitFor('an answer', repeat));
-  }
+  for (let count = 0; count < 50; count++) answers.push(await lookUp(ofOther, other, 'db'));
   await flooding.stop();
   assert.deepEqual(new Set(answers), new Set(['NOERROR A 127.211.0.10']));
 });

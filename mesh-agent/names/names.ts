@@ -1,13 +1,15 @@
 // The names port: where the packet filter of the machine sends every connection to a virtual address, and every DNS query.
 // Guarantees: the caller is known by its source address, the called service by the virtual address; a connection whose caller or service is
-// unknown is refused, never forwarded. The next process shares the sockets before this one closes them.
+// unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own socket for
+// DNS queries, so a flood overflows only the buffer of its sender.
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import { contain, containEach } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { isLoopback } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { dnsAddressOf, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { dnsAddressOf, dnsQueryRate, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { gatewayOf, parseSubnet } from '#plan/shared/subnet.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { closeServer, listen, listenForDatagrams } from '#mesh-agent/io/listen.ts';
@@ -44,8 +46,11 @@ const recordMs = 1000;
 /** Refused connections that may still read the reason. */
 const maxRefused = 256;
 const receiveBufferBytes = 4 * 1024 * 1024;
+/** Holds the connections that several callers may open to the DNS server at once. */
+const acceptBacklog = 4096;
 const maxSendBytes = 1024 * 1024;
-const dnsAllowance = { perSecond: 2000, burst: 4000, forwarded: 128, dnsConnections: 64 };
+/** `forwarded`: all callers share the machine's resolver, and dnsmasq handles 150 queries at a time. */
+const dnsAllowance = { ...dnsQueryRate, forwarded: 64, dnsConnections: 64 };
 
 /** An open listener. */
 interface Listener {
@@ -69,6 +74,10 @@ export class Names {
   readonly #callers = new Callers();
   readonly #listeners = new Map<string, Listener>();
   readonly #problems = new Map<string, PhotonError>();
+  /** The sockets of single callers for DNS queries, by address. Undefined: it could not be opened. */
+  readonly #queues = new Map<string, Promise<Listener | undefined>>();
+  #followed: readonly Caller[] = [];
+  #subscriptions: { cancel(): void }[] = [];
   /** Connections that no service has: to the DNS server, or refused. */
   readonly #own = new Set<Socket>();
   readonly #refusals: RefusalLog;
@@ -94,13 +103,48 @@ export class Names {
   follow(callers: readonly Caller[]): void {
     this.#callers.replace(callers);
     this.#budget.keep(new Set(callers.map(({ service }) => service)));
+    this.#followed = callers;
+    for (const subscription of this.#subscriptions) subscription.cancel();
+    this.#subscriptions = this.#callers.tables().map((table) => table.onChange(() => this.#updateQueues()));
+    this.#updateQueues();
+  }
+
+  /** The packet filter sends queries of containers to their gateway, and those of processes to the address of their service. */
+  #updateQueues(): void {
+    if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${this.#config.port}`)) return;
+    const gateways = this.#followed.flatMap(({ subnets }) => subnets.flatMap((one) => parseSubnet(one) ?? [])).map(gatewayOf);
+    const desired = new Set([...gateways, ...this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? [])]);
+    for (const [host, queue] of this.#queues) {
+      if (desired.has(host)) continue;
+      this.#queues.delete(host);
+      contain(what, undefined, async () => (await queue)?.leave())();
+    }
+    for (const host of desired) if (!this.#queues.has(host)) this.#queues.set(host, this.#openQueue(host));
+  }
+
+  /** After a failure, the socket for all addresses receives the caller's queries, and the next update tries again. */
+  #openQueue(host: string): Promise<Listener | undefined> {
+    return this.#receive({ host, port: this.#config.port }).catch((thrown: unknown) => {
+      this.#queues.delete(host);
+      this.#ports.log.warn(
+        { err: thrown, address: host },
+        'could not open the socket for DNS queries of a service; it shares one with others',
+      );
+      return undefined;
+    });
   }
 
   /** Opens the sockets; those that fail are retried. */
   async start(): Promise<void> {
     const { port } = this.#config;
     await this.#open(`0.0.0.0:${port}`, () => this.#listen({ host: '0.0.0.0', port }));
-    await this.#open(`${this.#dnsAddress}:${port}`, () => this.#receive({ host: this.#dnsAddress, port }));
+    // If another sidecar of this user has the port, both would get a part of the queries.
+    if (this.#listeners.has(`0.0.0.0:${port}`)) {
+      // Keeps other users from taking the port at the address of a future caller.
+      await this.#open(`udp 0.0.0.0:${port}`, () => this.#receive({ host: '0.0.0.0', port }));
+      await this.#open(`${this.#dnsAddress}:${port}`, () => this.#receive({ host: this.#dnsAddress, port }));
+      this.#updateQueues();
+    }
     const again = (): Promise<void> => this.start();
     if (this.#problems.size > 0 && !this.#isClosed)
       this.#retry = this.#ports.clock.after(retryMs, contain(what, { destroy: again }, again));
@@ -119,7 +163,10 @@ export class Names {
   async leave(): Promise<void> {
     this.#isClosed = true;
     this.#retry?.cancel();
-    await Promise.all([...this.#listeners.values()].map((listener) => listener.leave()));
+    for (const subscription of this.#subscriptions) subscription.cancel();
+    const queues = [...this.#queues.values()];
+    this.#queues.clear();
+    await Promise.all([...this.#listeners.values(), ...queues].map(async (listener) => (await listener)?.leave()));
     this.#listeners.clear();
   }
 
@@ -146,13 +193,13 @@ export class Names {
       { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 },
       containEach('connection', (socket: Socket) => this.#accept(socket)),
     );
-    await listen(server, address);
+    await listen(server, address, acceptBacklog);
     return { leave: () => (closeServer(server), Promise.resolve()) };
   }
 
   /** Undefined if another process of this program answers the queries. */
   async #receive(address: { host: string; port: number }): Promise<Listener | undefined> {
-    const socket = createSocket('udp4');
+    const socket = createSocket({ type: 'udp4', reusePort: true });
     const open = new Set<Promise<void>>();
     const onMessage = (packet: Buffer, from: { address: string; port: number }): Promise<void> | undefined => {
       const client = this.#clientAt(from.address);

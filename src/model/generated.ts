@@ -1147,7 +1147,7 @@ export interface IngressTable {
     id: string;
     host: Hostname;
     /**
-     * Path prefix.
+     * Path prefix: letters, digits and `-._~@:+=,` between slashes, without wildcards.
      */
     path: string;
     service: DnsLabel;
@@ -2431,7 +2431,7 @@ export interface Service {
   routes?: {
     host: Hostname;
     /**
-     * Path prefix.
+     * Path prefix: letters, digits and `-._~@:+=,` between slashes, without wildcards.
      */
     path?: string;
     /**

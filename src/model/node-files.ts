@@ -21,6 +21,7 @@ export function pathsOf(dataDir: string) {
     images: `${dataDir}/state/images.json`,
     users: `${dataDir}/state/users.json`,
     namesPorts: `${dataDir}/state/names-ports.json`,
+    networks: `${dataDir}/state/networks.json`,
     /** Containers have it as /etc/resolv.conf. */
     resolvConf: `${dataDir}/resolv.conf`,
     /** Content of `run.files`. */

@@ -32,6 +32,9 @@ export function dnsAddressOf(range: string): string {
   return addressOfNumber(parsed.first + 1);
 }
 
+/** DNS queries that one service may send on a node. At this rate they fill less than half of a small machine's table of connections. */
+export const dnsQueryRate = { perSecond: 1000, burst: 4000 };
+
 /** Whether the network has this IPv4 address. */
 export function isInServiceRange({ first, size }: ServiceRange, address: string): boolean {
   const number = numberOfAddress(address);

@@ -9,6 +9,8 @@ export interface Dial {
   port: number;
   /** Own address. */
   from?: string;
+  /** Own port, for UDP. */
+  fromPort?: number;
   udp?: boolean;
   /** Time after which the connection counts as silent. */
   silentMs: number;
@@ -57,7 +59,7 @@ function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promis
 }
 
 /** The greeting; `refused`, or `silent` if there is no answer. */
-function dial({ host, port, from, udp, silentMs }: Dial, keep = false): Promise<string> {
+function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = false): Promise<string> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => finish('silent'), silentMs);
     const finish = (text: string): void => {
@@ -72,8 +74,7 @@ function dial({ host, port, from, udp, silentMs }: Dial, keep = false): Promise<
       end = () => void socket.close();
       socket.on('error', failed).once('message', (text) => finish(text.toString()));
       const send = (): void => socket.connect(port, host, () => socket.send('?'));
-      if (from === undefined) send();
-      else socket.bind(0, from, send);
+      socket.bind(fromPort, from, send);
       return;
     }
     const socket = connect({ host, port, ...(from !== undefined && { localAddress: from }) });

@@ -233,7 +233,7 @@ function meshOnly(
   const upstreams = called.map(parseCalledName);
   const has = before?.record.mesh.upstreams ?? [];
   const avoided = context.snapshot.memory.avoidedPorts.get(node.machine);
-  if (before?.record.mesh.control !== undefined && !avoided?.size && sameJson(has.map(calledName).sort(), called)) return before.record;
+  if (before && !avoided?.size && sameJson(has.map(calledName).sort(), called)) return before.record;
   const use = context.fleet().use(node.id);
   if (!use) return before?.record;
   const from: Pick<Service, 'name' | 'upstreams'> = { name: reservedService, upstreams };

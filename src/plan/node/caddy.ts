@@ -2,7 +2,7 @@
 // Guarantees: in an external Caddy, only the server `photoncloud` is written. Its last route answers all other requests with 404. Each plan
 // has at most one write, and none if Caddy is unreachable or already has the desired routes. Routes to a new port wait until the sidecar
 // listens there, but 10 s at most. A managed Caddy gets its routes and the configured ACME server in one write, so no other CA learns the
-// host names.
+// host names. An app gets only paths below the prefix of its route.
 import { explain } from '#model/reasons.ts';
 import type { Steps } from './local-instances.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
@@ -25,6 +25,31 @@ const catchAll = {
 function pathMatcher(path: string): { path: string[] } | object {
   if (path === '/') return {};
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
+}
+
+const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
+const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;
+/** A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded once. */
+const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
+const verdict = '{photoncloud.path}';
+
+/**
+ * Refuses requests that an app may understand as outside of the prefix. Caddy matches the decoded and cleaned path, but sends the original
+ * one: `/admin/../public` matches `/public`.
+ */
+function pathGuard(path: string): object[] {
+  if (path === '/') return [];
+  const prefix = path.replace(/[.+]/g, '\\$&') + (path.endsWith('/') ? '' : '[/? ]');
+  const mappings = [
+    { input_regexp: `(?is)^[^ ]* .*${parentSegment}`, outputs: ['outside'] },
+    { input_regexp: `(?i)^${prefix}`, outputs: ['inside'] },
+  ];
+  const refusal = { handler: 'static_response', status_code: 400, body: 'the path may lead outside of its route\n' };
+  return [
+    // The matcher `vars_regexp` would expand placeholders that a client sends.
+    { handler: 'map', source: '{http.request.uri} {http.request.uri.path}', destinations: [verdict], mappings },
+    { handler: 'subroute', routes: [{ match: [{ not: [{ vars: { [verdict]: ['inside'] } }] }], handle: [refusal] }] },
+  ];
 }
 
 const unavailable = { handler: 'static_response', status_code: 503, body: 'the port of this route is in use by another process\n' };
@@ -82,7 +107,10 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
   const routes = table.routes.map((route) => ({
     '@id': `photoncloud-${route.id}`,
     match: [{ host: [route.host], ...pathMatcher(route.path) }],
-    handle: [taken.includes(route.upstream_addr) ? unavailable : { handler: 'reverse_proxy', upstreams: [{ dial: route.upstream_addr }] }],
+    handle: [
+      ...pathGuard(route.path),
+      taken.includes(route.upstream_addr) ? unavailable : { handler: 'reverse_proxy', upstreams: [{ dial: route.upstream_addr }] },
+    ],
     terminal: true,
   }));
   if (!listen.some(isSecure)) return { listen, automatic_https: { disable: true }, routes: [...routes, catchAll] };

@@ -15,6 +15,7 @@ import { timestamp } from '#model/time.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { drainEndsAt, phaseOf } from './instance.ts';
+import { arePortsPending, isTablePending } from './packet-filter/packet-filter.ts';
 import { listens } from './job.ts';
 import { controlAddress, hostPort, ipv6NetworkOf, localAddress, needsMesh, networkOf, portOf } from './service-addresses.ts';
 import { isReplaceDue, whyReplaced } from './certificates/replacement.ts';
@@ -241,6 +242,7 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
     return actions;
   }
   if (desired !== onDisk) {
+    if (arePortsPending(snapshot, service)) return actions;
     actions.unshift({
       kind: 'write_mesh_config',
       key,
@@ -287,6 +289,7 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
     const key = `process/${process}`;
     const replaces = view?.state === 'running';
     if (replaces && !view.isLeaving && (!view.isOutdated || snapshot.trustLevel !== 'trusted')) continue;
+    if (!replaces && isTablePending(snapshot)) continue;
     if (replaces && view.hasOtherUser) {
       steps.actions.push({ kind: 'stop_sidecar', key, process, reason: 'it must start again as another user' });
       continue;

@@ -2,6 +2,7 @@
 // revision.
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar and the recorded image digest may.
 // Ports that the instances of a service on a node share are allocated once and stay.
+import { reservedService } from '#model/validation/rules.ts';
 import { calledName } from '#model/address.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import {
@@ -188,7 +189,9 @@ export function meshOf(
   if (meshModeOf(service) === 'none') return { mode: 'none' };
   const addr = localAddressOf(use, service.name, run);
   const shared = sharedPorts(use, service.name);
-  if (shared.control === undefined || use.ports.isAvoided(shared.control))
+  // Caddy calls only the ports of routes; a control port leads to every service.
+  const hasControl = service.name !== reservedService;
+  if (hasControl && (shared.control === undefined || use.ports.isAvoided(shared.control)))
     shared.control = allocateShared(use, shared, addr) ?? shared.control;
   const upstreams: NonNullable<Assignment['mesh']['upstreams']> = [];
   for (const { bind: fixed, port, service: name } of service.upstreams ?? []) {
@@ -199,7 +202,7 @@ export function meshOf(
   return {
     mode: 'agent',
     ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
-    ...(shared.control !== undefined && { control: shared.control }),
+    ...(hasControl && shared.control !== undefined && { control: shared.control }),
     upstreams,
   };
 }

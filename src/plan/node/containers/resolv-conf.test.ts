@@ -34,6 +34,7 @@ function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
     users: new Map(),
     addresses: new Map(),
     namesPorts: new Map(),
+    caddy: {},
     isNodeDeleted: false,
     hosts: { text: '', hasNames: false },
     resolvConf: { path, text, machine: 'machine' in given ? given.machine : 'search corp.example\n' },

@@ -1,6 +1,7 @@
 // agent/packet-filter/isolation.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sha256Hex } from '#model/digest.ts';
 import type { Assignment } from '#model/generated.ts';
 import { assignment, ipv6Network, network, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
@@ -22,6 +23,7 @@ function node(
     view: { known: true, value: { table: 'absent', isLocal: false, ...view } },
     range,
     agentUid: 0,
+    caddy: { uid: 900 },
     users: new Map([
       ['app', 1000],
       ['other', 1001],
@@ -50,6 +52,18 @@ function rulesIn(snapshot: NodeSnapshot): string | undefined {
 
 const process = (id: string, service: string, user?: string): Assignment =>
   assignment(id, { service, run: { driver: 'process', command: ['/app'], ...(user !== undefined && { user }) } });
+
+function elementsOf(set: string, rules = ''): string[] {
+  return new RegExp(`set ${set} \\{.* elements = \\{ (.*) \\}; \\}`).exec(rules)?.[1]?.split(', ') ?? [];
+}
+
+/** The assignment of an ingress node, with a port for each route. */
+function ingress(...binds: number[]): Assignment {
+  const { app: _app, run: _run, ...rest } = assignment('ingress-n', { service: 'ingress', managed: false });
+  return { ...rest, mesh: { mode: 'agent', upstreams: binds.map((bind) => ({ service: `s-${bind}`, bind })) } };
+}
+
+const afterWrite = (rules = ''): Partial<FilterView> => ({ table: 'current', written: { rules, range }, isLocal: true });
 
 test('rules are written once, and again if a service, another program or the route changes', () => {
   const rules = rulesIn(node());
@@ -106,14 +120,80 @@ test('the sidecars reach all apps as their own user, which identifies no service
   assert.doesNotMatch(rules, /skuid map/);
 });
 
-test('the port of a process is private; its control port only if the service has a user of its own', () => {
+test('the port of a process is private; its control port too, also if the service shares its user', () => {
   const ports = (one: Assignment): string =>
     /set private_ports \{.*\}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[0] ?? '';
   const tool = process('tool-0', 'tool', 'app');
   assert.ok(ports(tool).includes(`127.0.0.11 . ${tool.app?.port}`));
   assert.ok(ports(tool).includes('127.0.0.11 . 19000'));
-  assert.ok(!ports(process('tool-0', 'tool')).includes('127.0.0.11 . 19000'));
+  assert.ok(ports(process('tool-0', 'tool')).includes('127.0.0.11 . 19000'));
+  const shared = rulesIn(node({}, {}, { assignments: [tool, process('web-0', 'web', 'app')] }));
+  assert.deepEqual(elementsOf('port_users', shared), ['1000 . 127.0.0.11 . 19000']);
   assert.ok(!ports({ ...tool, run: { ...tool.run, host_port: 80 } }).includes(`127.0.0.11 . ${tool.app?.port}`));
+});
+
+test("the ports of routes are for Caddy's user, and the admin API of an external Caddy too, even if a service claims its port", () => {
+  const { appAddr } = nodeState();
+  const rules = (caddy: PacketFilterSnapshot['caddy'], ...more: Assignment[]): string | undefined =>
+    rulesIn(node({}, { caddy }, { assignments: [ingress(20_005), ...more] }));
+  assert.deepEqual(elementsOf('private_ports', rules({})), [`${appAddr} . 20005`]);
+  assert.deepEqual(elementsOf('port_users', rules({})), []);
+  assert.deepEqual(elementsOf('port_users', rules({ uid: 900, admin: 'unix:/run/caddy.sock' })), [`900 . ${appAddr} . 20005`]);
+  const external = { uid: 900, admin: 'http://localhost:2019' };
+  assert.deepEqual(elementsOf('port_users6', rules(external)), ['900 . ::1 . 2019']);
+  const claiming: Assignment = { ...process('tool-0', 'tool', 'app'), mesh: { mode: 'agent', upstreams: [{ service: 'db', bind: 2019 }] } };
+  assert.deepEqual(
+    elementsOf('port_users', rules(external, claiming)).filter((one) => one.endsWith(' 2019')),
+    ['900 . 127.0.0.1 . 2019'],
+  );
+});
+
+test('a sidecar gets a private port after its rules, which stay until the sidecar has closed it', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const mesh = { ...nodeState().mesh, certificates: new Map([['ingress', certificate]]) };
+  const state = (view: Partial<FilterView>, binds: number[], change: Partial<NodeSnapshot['mesh']> = {}): NodeSnapshot =>
+    node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
+  const configIn = (snapshot: NodeSnapshot): string | undefined =>
+    planNode(snapshot).actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content] : []))[0];
+  const first = afterWrite(rulesIn(state({}, [20_005])));
+  assert.equal(configIn(state(first, [20_005, 20_009])), undefined);
+  const both = afterWrite(rulesIn(state(first, [20_005, 20_009])));
+  const file = configIn(state(both, [20_005, 20_009])) ?? assert.fail();
+
+  const shorter = configIn(state(both, [20_005])) ?? assert.fail();
+  const isPrivate = (onDisk: string, loaded: string): boolean => {
+    const served = { configDigest: sha256Hex(loaded), instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+    const rules = rulesIn(state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }));
+    return elementsOf('private_ports', rules).some((one) => one.endsWith(' 20009'));
+  };
+  assert.deepEqual([isPrivate(file, file), isPrivate(shorter, file), isPrivate(shorter, shorter)], [true, true, false]);
+});
+
+test('a sidecar starts after the first rules, unless they fail', () => {
+  const starts = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): boolean =>
+    planNode(node(view, {}, { mesh: { ...nodeState().mesh, processes: { known: true, value: new Map() } }, ...change })).actions.some(
+      ({ kind }) => kind === 'start_sidecar',
+    );
+  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  assert.deepEqual([starts({}), starts({ table: 'changed' }), starts({}, { waits })], [false, true, true]);
+});
+
+test('without Docker, ports still become private; without a trusted store, a machine without rules gets them', () => {
+  const change = { assignments: [ingress(20_005)], networks: { known: false, reason: 'silent' } } as const;
+  const rules = rulesIn(node(afterWrite('old'), { lastNetworks: [{ ...network(), bridge }] }, change));
+  assert.deepEqual([elementsOf('bridges', rules), elementsOf('private_ports', rules).length], [[`"${bridge}"`], 1]);
+  assert.equal(rulesIn(node({}, {}, { trustLevel: 'frozen' })), rulesIn(node()));
+  assert.equal(rulesIn(node({ table: 'changed' }, {}, { trustLevel: 'frozen' })), undefined);
+});
+
+test('while a process runs, only its user accepts connections at its fixed port', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const assignments = [{ ...tool, run: { ...tool.run, host_port: 80 } }];
+  const users = (state: 'running' | 'exited'): string[] => {
+    const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
+    return elementsOf('fixed_users', rulesIn(node({}, {}, { assignments, engines })));
+  };
+  assert.deepEqual([users('running'), users('exited')], [[`1000 . ${tool.app?.port}`], []]);
 });
 
 test('the extra ports of a process are private like its main one, unless they are fixed', () => {

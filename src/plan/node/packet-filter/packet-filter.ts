@@ -1,6 +1,7 @@
 // Plans the packet filter of a node: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
-// removes them. They are removed only after the node was, and when nothing of it runs any more.
+// removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
+// sidecar opens it, and until the sidecar has closed it.
 import { parseCalledName } from '#model/address.ts';
 import { hostPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
@@ -9,15 +10,25 @@ import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { dnsAddressOf } from '#model/service-range.ts';
 import { shortened } from '#model/unit-names.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { controlAddress, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
+import { controlAddress, hostPort, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupNameOf, type HostService } from './host-network.ts';
 import { hostsAfter } from './hosts-file.ts';
-import { type LocalCaller, type NamedPort, type PrivatePort, type SidecarPort, tableText } from './rules.ts';
-import type { PacketFilterSnapshot } from './view.ts';
+import {
+  type FixedPort,
+  type LocalCaller,
+  type NamedPort,
+  type PrivatePort,
+  privateSidecarPortsIn,
+  type SidecarPort,
+  tableText,
+} from './rules.ts';
+import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
 export const packetFilterKey = 'packet-filter';
 const hostsKey = 'hosts-file';
@@ -57,11 +68,37 @@ export function areNamesUnproven({ names, packetFilter }: NodeSnapshot): boolean
   return names !== undefined && packetFilter?.view.known === true && packetFilter.view.value.table === 'absent';
 }
 
-/** Whether a new container must not start yet, because its bridge has no rules: it would have neither names nor protection. */
-export function isFilterPending({ names, packetFilter, waits }: NodeSnapshot, { bridge }: UnitNetwork): boolean {
-  if (!names || !packetFilter?.view.known || bridge === undefined || waits.has(packetFilterKey)) return false;
-  return !packetFilter.view.value.written?.rules.includes(`"${bridge}"`);
+/** The packet filter, if the agent can change it. Otherwise the node has a condition, and nothing waits for rules. */
+function workingFilter({ packetFilter, waits }: NodeSnapshot): FilterView | undefined {
+  return packetFilter?.view.known && !packetFilter.isNodeDeleted && !waits.has(packetFilterKey) ? packetFilter.view.value : undefined;
 }
+
+/** Whether a new container must not start yet, because its bridge has no rules: it would have neither names nor protection. */
+export function isFilterPending(snapshot: NodeSnapshot, { bridge }: UnitNetwork): boolean {
+  const filter = workingFilter(snapshot);
+  return filter !== undefined && bridge !== undefined && !filter.written?.rules.includes(`"${bridge}"`);
+}
+
+/** Whether no sidecar may start yet, because the machine has no rules: all users would reach the ports of its saved configuration. */
+export function isTablePending(snapshot: NodeSnapshot): boolean {
+  return workingFilter(snapshot)?.table === 'absent';
+}
+
+/** Whether the sidecar must not get new local ports of a service yet, because all users of the machine would reach them. */
+export function arePortsPending(snapshot: NodeSnapshot, service: string): boolean {
+  const filter = workingFilter(snapshot);
+  if (!filter || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
+  const file = snapshot.mesh.files.get(service) ?? '';
+  const added = localCallers(snapshot)
+    .flatMap((one) => (one.service === service ? sidecarPortsOf(snapshot, one) : []))
+    .map(addressOf)
+    .filter((address) => !file.includes(`"${address}"`));
+  if (added.length === 0) return false;
+  const closed = new Set(privateSidecarPortsIn(filter.written?.rules ?? '').map(addressOf));
+  return added.some((address) => !closed.has(address));
+}
+
+const addressOf = ({ address, port }: SidecarPort): string => hostPort(address, port);
 
 /** Whether a container on the machine's network must not start yet, because no rule has its cgroup: it would count as its user. */
 export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: NodeSnapshot, { run, service }: Assignment): boolean {
@@ -111,7 +148,9 @@ function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
   const range = rangeOf(packetFilter);
-  const rules = (snapshot.trustLevel === 'trusted' ? rulesOf(snapshot, packetFilter) : undefined) ?? written?.rules;
+  // Rules from the saved desired state are better than none.
+  const mayChange = snapshot.trustLevel === 'trusted' || (table === 'absent' && written === undefined);
+  const rules = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? written?.rules;
   if (rules === undefined || (table === 'current' && rules === written?.rules && (range === undefined || isLocal))) return [];
   const reason =
     written === undefined
@@ -131,14 +170,21 @@ function isIdle({ engines }: NodeSnapshot): boolean {
   return Object.values(engines).every((engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')));
 }
 
+/** While the engine does not answer, its last bridges stay. Undefined if only the table of a previous agent knows them. */
+function networksOf({ networks, packetFilter }: NodeSnapshot): readonly UnitNetwork[] | undefined {
+  return networks.known ? networks.value : packetFilter?.lastNetworks;
+}
+
 /** Undefined if the bridges are unknown. */
-function rulesOf(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): string | undefined {
-  const { clusterId, networks, nodeId } = snapshot;
-  if (!networks.known) return undefined;
+function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): string | undefined {
+  const networks = networksOf(observed);
+  if (!networks) return undefined;
+  const snapshot: NodeSnapshot = { ...observed, networks: { known: true, value: [...networks] } };
+  const { clusterId, nodeId } = snapshot;
   const range = rangeOf(packetFilter);
   const portOfService = (service: string): number | undefined =>
     packetFilter.namesPorts.get(meshProcessOf(snapshot.mesh.isolation, service));
-  const bridges = networks.value.flatMap(({ bridge, gateway, ipv6, service, subnet }) => {
+  const bridges = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }) => {
     if (bridge === undefined) return [];
     const namesPort = range === undefined ? undefined : portOfService(service);
     const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
@@ -146,14 +192,16 @@ function rulesOf(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   });
   const users = ownUsers(snapshot);
   const others = range !== undefined && snapshot.mesh.isolation === 'node' ? portOfService('') : undefined;
+  const closing = closingPortsOf(snapshot, packetFilter);
   return tableText({
     table: tableOf(clusterId, nodeId),
     agentUid: packetFilter.agentUid,
     ...(packetFilter.sidecarUid !== undefined && { sidecarUid: packetFilter.sidecarUid }),
     ...(range !== undefined && { range }),
     bridges,
-    privatePorts: processes(snapshot).flatMap((one) => privatePortsOf(snapshot, one, users)),
-    sidecarPorts: withSidecar(snapshot).flatMap((one) => sidecarPortsOf(snapshot, one)),
+    privatePorts: [...privatePortsOf(snapshot, packetFilter, users), ...closing.map((port) => ({ ...port, isApp: false }))],
+    sidecarPorts: [...withSidecar(snapshot).flatMap((one) => sidecarPortsOf(snapshot, one)), ...closing],
+    fixedPorts: processes(snapshot).flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
     hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
@@ -168,6 +216,11 @@ function withSidecar(snapshot: NodeSnapshot): Assignment[] {
 /** Apps that the agent runs in the machine's network, and that have a sidecar. */
 function processes(snapshot: NodeSnapshot): Assignment[] {
   return withSidecar(snapshot).filter((one) => appAbilitiesOf(one)?.hasOwnNetwork === false);
+}
+
+/** Assignments whose sidecar ports are for one user of the machine: that of their process, or Caddy's. */
+function localCallers(snapshot: NodeSnapshot): Assignment[] {
+  return [...processes(snapshot), ...withSidecar(snapshot).filter(({ service }) => service === reservedService)];
 }
 
 /** Uid of an app's process; undefined if this machine does not know its user. A process keeps its user until it is replaced. */
@@ -192,20 +245,59 @@ function ownUsers(snapshot: NodeSnapshot): Map<number, string> {
   return new Map(alone.flatMap(([uid, names]) => [...names].map((service) => [uid, service])));
 }
 
-function privatePortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): PrivatePort[] {
-  const { app, extra_ports: extra = [], run, service } = assignment;
-  const uid = uidOf(snapshot, assignment);
-  const own = uid !== undefined && users.has(uid) ? { uid } : {};
-  // An operator who chose the port wants to reach it.
-  const ports =
-    app && run?.network !== 'host'
-      ? [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => one.host_port === undefined)
-      : [];
-  const found = ports.map(({ app_port: port }): PrivatePort => ({ address: app?.addr ?? '', port, isApp: true, ...own }));
-  // A process that starts as root may continue as any user.
-  const isKnown =
-    run?.network === 'host' || processes(snapshot).every((one) => one.service !== service || users.has(uidOf(snapshot, one) ?? 0));
-  return isKnown ? [...found, ...sidecarPortsOf(snapshot, assignment).map((port) => ({ ...port, isApp: false, ...own }))] : found;
+function privatePortsOf(snapshot: NodeSnapshot, { caddy }: PacketFilterSnapshot, users: ReadonlyMap<number, string>): PrivatePort[] {
+  const ofSidecars = localCallers(snapshot).flatMap((one) => {
+    // A container on the machine's network is known by its cgroup.
+    const ofProcess = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
+    const uid = one.service === reservedService ? caddy.uid : ofProcess;
+    return sidecarPortsOf(snapshot, one).map((port): PrivatePort => ({ ...port, isApp: false, ...(uid !== undefined && { uid }) }));
+  });
+  const ofApps = processes(snapshot).flatMap((one) => {
+    const uid = uidOf(snapshot, one);
+    const own = uid !== undefined && users.has(uid) ? { uid } : {};
+    // An operator who chose the port wants to reach it.
+    return appPortsOf(one, false).map((port): PrivatePort => ({ ...port, isApp: true, ...own }));
+  });
+  const admin = snapshot.assignments.some(({ service }) => service === reservedService) ? adminPortsOf(caddy) : [];
+  // A service gets no access to Caddy's port by claiming it for itself.
+  const unprivileged = ({ uid, ...port }: PrivatePort): PrivatePort =>
+    uid === undefined || port.port === admin[0]?.port ? port : { ...port, uid };
+  return [...[...ofApps, ...ofSidecars].map(unprivileged), ...admin];
+}
+
+/** The admin API of an external Caddy asks for no password, and can add a route to any port of the sidecar. */
+function adminPortsOf({ admin = '', uid }: PacketFilterSnapshot['caddy']): PrivatePort[] {
+  const [, host, port = '80'] = /^https?:\/\/(localhost|[0-9.]+|\[[0-9a-f:]+\])(?::([0-9]+))?$/i.exec(admin) ?? [];
+  if (host === undefined) return [];
+  const addresses = host.toLowerCase() === 'localhost' ? ['127.0.0.1', '::1'] : [host.replace(/^\[|\]$/g, '')];
+  return addresses.map((address) => ({ address, port: Number(port), isApp: true, ...(uid !== undefined && { uid }) }));
+}
+
+/** `isFixed`: those of `host_port`, or the allocated ones. */
+function appPortsOf({ app, extra_ports: extra = [], run }: Assignment, isFixed: boolean): SidecarPort[] {
+  if (!app || run?.network === 'host') return [];
+  const ports = [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => (one.host_port !== undefined) === isFixed);
+  return ports.map(({ app_port: port }) => ({ address: app.addr, port }));
+}
+
+/** Only while the process runs: it started because the ports were free, so no program of the machine loses its port. */
+function fixedPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): FixedPort[] {
+  const ports = appPortsOf(assignment, true);
+  const uid = ports.length === 0 ? undefined : uidOf(snapshot, assignment);
+  if (uid === undefined || !users.has(uid)) return [];
+  const isRunning = knownUnits(snapshot, driverOf(assignment)).some(
+    ({ labels, state }) => labels.instance === assignment.instance_id && labels.service === assignment.service && state === 'running',
+  );
+  return isRunning ? ports.map((port) => ({ ...port, uid })) : [];
+}
+
+/** Private ports of the last rules at which a sidecar may still listen. */
+function closingPortsOf({ mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[] {
+  const ports = privateSidecarPortsIn((view.known && view.value.written?.rules) || '');
+  if (ports.length === 0) return [];
+  const isBehind = [...mesh.served].some(([service, { configDigest }]) => configDigest !== sha256Hex(mesh.files.get(service) ?? ''));
+  const files = [...mesh.files.values()].join();
+  return ports.filter((port) => isBehind || files.includes(`"${addressOf(port)}"`));
 }
 
 /** The control port of a service, and those of its `upstreams`. */

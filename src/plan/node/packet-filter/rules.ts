@@ -3,7 +3,8 @@
 // agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before. The same facts give the same
 // text.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
-import { dnsAddressOf } from '#model/service-range.ts';
+import { numberOfAddress } from '#model/address.ts';
+import { dnsAddressOf, dnsQueryRate } from '#model/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 
 /** The bridge of a service. */
@@ -33,6 +34,11 @@ export interface PrivatePort extends SidecarPort {
   isApp: boolean;
 }
 
+/** A port that a running process has chosen itself. Any user may connect, but only its own user may accept. */
+export interface FixedPort extends SidecarPort {
+  uid: number;
+}
+
 /** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
 export interface NamedPort extends SidecarPort {
   to: string;
@@ -57,6 +63,7 @@ export interface FilterFacts {
   bridges: readonly FilteredBridge[];
   privatePorts: readonly PrivatePort[];
   sidecarPorts: readonly SidecarPort[];
+  fixedPorts: readonly FixedPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
   /** Services with containers on the machine's network. */
@@ -72,11 +79,26 @@ export const trustedUsers = 'trusted_users';
 /** Bit of the packet mark for local packets that may reach no private app. */
 const strangerMark = '0x08000000';
 
+/** New TCP connections of one caller to the DNS server, in a second. */
+const dnsConnectionRate = 100;
+
 /** A script that replaces the whole table in one transaction. */
 export function tableText(facts: FilterFacts): string {
   const { table } = facts;
   const body = [...setsOf(facts), ...isolationChains(facts), ...(facts.range === undefined ? [] : nameChains(facts, facts.range))];
   return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
+}
+
+/** The private ports of sidecars in a result of `tableText`. */
+export function privateSidecarPortsIn(rules: string): SidecarPort[] {
+  const elementsOf = (name: string): Set<string> => {
+    const lists = [...rules.matchAll(new RegExp(`^  set ${name}6? .* elements = \\{ (.*) \\};`, 'gm'))];
+    return new Set(lists.flatMap(([, list = '']) => list.split(', ')));
+  };
+  return [...elementsOf('private_ports').intersection(elementsOf('sidecar_ports'))].map((element) => {
+    const [address = '', port] = element.split(' . ');
+    return { address, port: Number(port) };
+  });
 }
 
 function set(name: string, type: string, elements: readonly string[], flags = ''): string {
@@ -155,7 +177,8 @@ function setsOf(facts: FilterFacts): string[] {
   const at = ({ address, port }: SidecarPort): string => `${address} . ${port}`;
   const [four, six] = byFamily(privatePorts);
   const [sidecars, sidecars6] = byFamily(facts.sidecarPorts);
-  const apps = privatePorts.filter(({ isApp }) => isApp);
+  const [fixed, fixed6] = byFamily(facts.fixedPorts);
+  const apps = privatePorts.filter(({ address, isApp }) => isApp || address === '0.0.0.0' || address === '::');
   const [owned, owned6] = byFamily(apps.filter(({ uid }) => uid !== undefined));
   const owners = (ports: readonly PrivatePort[]): string[] =>
     ports.flatMap((one) => (one.uid === undefined ? [] : [`${one.uid} . ${at(one)}`]));
@@ -179,6 +202,13 @@ function setsOf(facts: FilterFacts): string[] {
     set('private_ports6', 'ipv6_addr . inet_service', six.map(at)),
     set('owned_apps', 'ipv4_addr . inet_service', owned.map(at)),
     set('owned_apps6', 'ipv6_addr . inet_service', owned6.map(at)),
+    set('fixed_ports', 'ipv4_addr . inet_service', fixed.map(at)),
+    set('fixed_ports6', 'ipv6_addr . inet_service', fixed6.map(at)),
+    set(
+      'fixed_users',
+      'uid . inet_service',
+      facts.fixedPorts.map(({ port, uid }) => `${uid} . ${port}`),
+    ),
     set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
     set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
     ...(facts.extraPorts.length === 0 ? [] : [extraPortsMap(facts.extraPorts)]),
@@ -191,12 +221,39 @@ function extraPortsMap(ports: readonly NamedPort[]): string {
 }
 
 /**
- * More DNS queries would keep the sidecar from answering other services. A container can also send them to the sidecar's port. A set with a
- * rate per bridge would always list as changed.
+ * Limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and each connection a place in the
+ * sidecar's queue. A set with a rate per caller would always list as changed.
  */
-function queryLimits(bridges: readonly FilteredBridge[], dns: string): string[] {
-  const excess = 'meta l4proto udp limit rate over 5000/second burst 5000 packets drop';
-  return bridges.map(({ bridge }) => `iifname ${quoted(bridge)} ip daddr ${dns} ${excess}`).sort();
+function queryLimits(from: readonly string[], dns: string): string[] {
+  const excess = (perSecond: number, burst: number): string => `limit rate over ${perSecond}/second burst ${burst} packets drop`;
+  return from
+    .toSorted()
+    .flatMap((caller) => [
+      `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
+      `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
+    ]);
+}
+
+/**
+ * All users without a service share one limit. Local callers have the same source address and reuse each other's ports: without a zone of
+ * its own, a query would follow the tracked connection of an earlier caller, into that caller's queue.
+ */
+function localQueryRules({ callers, hostServices = [] }: FilterFacts, dns: string): string[] {
+  const known = [
+    ...hostServices.flatMap(({ caller, cgroup }) => (caller ? [{ from: inCgroup(cgroup), address: caller.address }] : [])),
+    ...callers.toSorted((a, b) => a.uid - b.uid).map(({ address, uid }) => ({ from: `meta skuid ${uid}`, address })),
+  ];
+  const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
+  return [
+    'meta nfproto ipv6 accept',
+    `ip daddr != ${dns} accept`,
+    ...known.flatMap(({ address, from }) => [
+      ...queryLimits([from], dns),
+      `${from} udp dport 53 ct original zone set ${zoneOf(address)}`,
+      `${from} accept`,
+    ]),
+    ...queryLimits(['oifname "lo"'], dns),
+  ];
 }
 
 /**
@@ -211,9 +268,16 @@ function impostorRules(range: string | undefined): string[] {
     `${accepts} ip6 saddr . tcp sport @sidecar_ports6 ${isImpostor}`,
     `${accepts} ip saddr . tcp sport @owned_apps meta skuid . tcp sport != @app_users ${isImpostor}`,
     `${accepts} ip6 saddr . tcp sport @owned_apps6 meta skuid . tcp sport != @app_users ${isImpostor}`,
+    // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had started.
+    `${accepts} ip saddr . tcp sport @fixed_ports meta skuid . tcp sport != @fixed_users drop`,
+    `${accepts} ip6 saddr . tcp sport @fixed_ports6 meta skuid . tcp sport != @fixed_users drop`,
     ...(range === undefined
       ? []
-      : [`${accepts} ip saddr ${range} ${isImpostor}`, `ct direction reply ip saddr ${range} meta l4proto udp ${isImpostor}`]),
+      : [
+          `${accepts} ip saddr ${range} ${isImpostor}`,
+          `ct direction reply ip saddr ${range} meta l4proto udp ${isImpostor}`,
+          `ct direction reply udp sport @names_ports ${isImpostor}`,
+        ]),
   ];
 }
 
@@ -252,13 +316,23 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
       // Some versions of Docker let containers send to the loopback addresses of the machine.
       'iifname @bridges ip daddr 127.0.0.0/8 drop',
-      ...(range === undefined ? [] : queryLimits(bridges, dnsAddressOf(range))),
+      ...(range === undefined
+        ? []
+        : queryLimits(
+            bridges.map(({ bridge }) => `iifname ${quoted(bridge)}`),
+            dnsAddressOf(range),
+          )),
     ]),
     chain('input', 'filter hook input priority -1', [
       open,
       ...(range === undefined
         ? []
-        : [`tcp dport @names_ports ip daddr != ${range} drop`, `iifname @bridges ip daddr ${range} udp dport != @names_ports reject`]),
+        : [
+            `tcp dport @names_ports ip daddr != ${range} drop`,
+            // Each caller has its own queue for DNS queries, and can't send to that of another one.
+            'udp dport @names_ports ct status ! dnat drop',
+            `iifname @bridges ip daddr ${range} udp dport != @names_ports reject`,
+          ]),
       `iifname "lo" meta mark & ${strangerMark} != 0 tcp dport @app_ports socket wildcard 1 reject with tcp reset`,
       'iifname "lo" accept',
       ...(range === undefined ? [] : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
@@ -303,29 +377,33 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
 function nameChains(facts: FilterFacts, range: string): string[] {
   const { bridges, callers, extraPorts, hostServices = [], namesPort } = facts;
   const dns = dnsAddressOf(range);
-  const towards = (port: number, from = ''): string[] => [
-    `${from}ip daddr ${dns} udp dport 53 dnat to :${port}`,
+  // `toQueue`: leads to the caller's own socket in the sidecar, so that its flood fills no buffer of others.
+  const towards = (port: number, from = '', toQueue = 'dnat to '): string[] => [
+    `${from}ip daddr ${dns} udp dport 53 ${toQueue}:${port}`,
     ...(extraPorts.length === 0 ? [] : [`${from}dnat ip to ip daddr . tcp dport map @extra_ports:${port}`]),
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
   const ports = namesPortsOf(facts);
   const ofContainers = ports.flatMap((port) => {
     const names = bridges.filter((one) => one.namesPort === port).map(({ bridge }) => quoted(bridge));
-    return names.length === 0 ? [] : towards(port, `iifname { ${names.sort().join(', ')} } `);
+    return names.length === 0 ? [] : towards(port, `iifname { ${names.sort().join(', ')} } `, 'redirect to ');
   });
   const known = [...callers].sort((a, b) => a.uid - b.uid);
   const sources = known.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
   const accepted = `oifname "lo" ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
+    chain('local_queries', 'filter hook output priority raw', localQueryRules(facts, dns)),
     chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
     chain(
       'names_of_services',
       `nat hook output priority ${natPriority.byUser}`,
-      known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `)),
+      known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, `dnat ip to ${one.address}`)),
     ),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
       ...hostMarkRules(hostServices, range),
-      ...hostServices.flatMap(({ caller, cgroup }) => (caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `) : [])),
+      ...hostServices.flatMap(({ caller, cgroup }) =>
+        caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `, `dnat ip to ${caller.address}`) : [],
+      ),
     ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [

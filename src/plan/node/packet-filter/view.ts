@@ -1,4 +1,5 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
+import type { UnitNetwork } from '#plan/shared/unit.ts';
 
 /** The packet filter as the agent read it from the kernel. */
 export interface FilterView {
@@ -29,6 +30,10 @@ export interface PacketFilterSnapshot {
   agentUid: number;
   /** Absent if the sidecars run as the agent's user. */
   sidecarUid?: number;
+  /** Caddy's user, and the admin API of an external Caddy: `http://HOST:PORT` or `unix:PATH`. */
+  caddy: { uid?: number; admin?: string };
+  /** The bridges when the engine last answered; absent if only the table of a previous agent knows them. */
+  lastNetworks?: readonly UnitNetwork[];
   /** Users of processes: `run.user` → uid. */
   users: ReadonlyMap<string, number>;
   /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */

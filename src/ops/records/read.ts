@@ -73,15 +73,19 @@ export async function findRecords(context: OpContext, kind: Kind, ids: readonly 
   throw notFound(context, kind, ids, all);
 }
 
-const noVolumes = 'No slot in this cluster has data on a node yet';
-
-/** The `not_found` error for a record, with the nearest id among `among`. */
-export function notFound({ clusterId }: OpContext, kind: Kind, ids: readonly string[], among: readonly Found[]): PhotonError {
+/** The `not_found` error for a record, with the nearest id among `among`. `ifNone`: the advice if `among` is empty. */
+export function notFound(
+  { clusterId }: OpContext,
+  kind: Kind,
+  ids: readonly string[],
+  among: readonly Found[],
+  ifNone = `This cluster has no ${kind}: check --cluster`,
+): PhotonError {
   // An incomplete id is the first part of an id, or the last one.
   const known = among.map(idsOfFound).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
   const near = nearest(ids.join('/'), known);
   return new PhotonError('not_found', `there is no ${nameOf(kind, ids)} in cluster ${clusterId}${near ? `; did you mean ${near}?` : ''}`, {
-    ...(among.length === 0 && { next: kind === 'volume' ? noVolumes : `This cluster has no ${kind}: check --cluster` }),
+    ...(among.length === 0 && { next: ifNone }),
   });
 }
 

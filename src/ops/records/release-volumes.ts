@@ -8,6 +8,9 @@ import { parseWholeIds } from './kinds.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
 import type { Written } from './written.ts';
 
+/** Many clusters have no volume, so it is no sign of a wrong `--cluster`. */
+const noVolumes = 'No slot in this cluster has data on a node yet';
+
 /**
  * Lets the next instance of each `SERVICE/SLOT` start on any node, without its data; `notes` in the result say where the data stays. Looks
  * up all slots first, and releases none if it throws: `invalid_argument` or `not_found`.
@@ -18,7 +21,7 @@ export async function releaseVolumes(context: OpContext, { slots }: { slots: rea
   const releases: [Found, string | undefined][] = [];
   for (const ids of named.values()) {
     const found = await readOne(context, 'volume', ids);
-    if (!found) throw notFound(context, 'volume', ids, await listKind(context, 'volume'));
+    if (!found) throw notFound(context, 'volume', ids, await listKind(context, 'volume'), noVolumes);
     const volume = entryOf(found)?.record as Volume | undefined;
     releases.push([found, volume && (await describeFiles(context, volume, new Set(named.keys())))]);
   }

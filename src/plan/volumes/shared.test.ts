@@ -339,6 +339,20 @@ for (const access of ['html', 'html:ro']) {
   });
 }
 
+test('after an automatic rollback, the first writer starts beside a reader only if the failed revision names the volume too', () => {
+  for (const failed of [['html:ro'], []]) {
+    const update = { deadline_s: 20, auto_rollback: true };
+    const cluster = clusterOf(serviceWith('web', ['html:ro'], { update }));
+    cluster.becomesReady = ({ revision, service }) => service !== 'web' || revision === cluster.status('web')?.rollout?.from_revision;
+    apply(cluster, updated(serviceWith('web', failed, { update })));
+    cluster.pass(31);
+    cluster.settle();
+    assert.equal(cluster.status('web')?.rollout?.state, 'rolled_back');
+    apply(cluster, serviceWith('app', ['html']));
+    assert.equal(nodesOf(cluster, 'app')[0] === nodesOf(cluster, 'web')[0], failed.length > 0);
+  }
+});
+
 /** `wiki` has data and reads `html`, whose first writer starts while that node is cordoned. */
 function readerApart(wiki: Service): { cluster: ModelCluster; home: string } {
   const cluster = clusterOf(serviceWith('wiki', ['pages']));

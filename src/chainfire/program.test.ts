@@ -109,7 +109,7 @@ test('a stop ends open watches and lease streams with the status that makes clie
   client.close();
 });
 
-test('a damaged file, or one of a newer format, is refused and not changed', async () => {
+test('a damaged file, or one of another format, is refused and not changed', async () => {
   await program.stop('SIGTERM');
   const spoil = async (name: string, change: (path: string) => Promise<void> | void): Promise<string> => {
     const copy = join(scratch.dir, name);
@@ -127,12 +127,14 @@ test('a damaged file, or one of a newer format, is refused and not changed', asy
   assert.match(await spoil('other', (path) => writeFileSync(path, 'hello '.repeat(5000))), /its header is damaged/);
   const zeroPages = (path: string): void => writeFileSync(path, readFileSync(path).fill(0, 8192));
   assert.match(await spoil('lost', zeroPages), /it is damaged at byte \d+/);
-  const newer = async (path: string): Promise<void> => {
-    const root = open({ path, keyEncoding: 'binary', encoding: 'binary' });
-    await root.openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' }).put(Buffer.from('format'), Buffer.from([9]));
-    await root.close();
-  };
-  assert.match(await spoil('newer', newer), /the file has format 9, but this program supports only format 1.*Upgrade this program/);
+  for (const format of [0, 2]) {
+    const said = await spoil(`format-${format}`, async (path) => {
+      const root = open({ path, keyEncoding: 'binary', encoding: 'binary' });
+      await root.openDB({ name: 'meta', keyEncoding: 'binary', encoding: 'binary' }).put(Buffer.from('format'), Buffer.from([format]));
+      await root.close();
+    });
+    assert.match(said, new RegExp(`the file has format ${format}, but this program supports only format 1.*Use the version .* that wrote`));
+  }
   program = startChainfireProgram(scratch, url);
   (await answering(url)).close();
 });

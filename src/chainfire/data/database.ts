@@ -1,5 +1,5 @@
 // The database on disk: one LMDB file, its trees, and the lock of its directory.
-// Guarantees: only one process uses it at a time; a damaged file, or one of a newer format, is refused with what to do next, and is not
+// Guarantees: only one process uses it at a time; a damaged file, or one of another format, is refused with what to do next, and is not
 // changed.
 import { randomBytes } from 'node:crypto';
 import { chmodSync, closeSync, constants, existsSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { open, type RootDatabase } from 'lmdb';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
-import { formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
+import { formatVersion } from '#model/format.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
 import type { Tree, Trees } from './history.ts';
@@ -139,5 +139,10 @@ function checkFormat(meta: Tree, file: string): void {
   const key = Buffer.from('format');
   const format = meta.get(key)?.[0];
   if (format === undefined) void meta.put(key, Buffer.from([formatVersion]));
-  else if (isNewerFormat(format)) throw newerFormatError('invalid_config', 'the file', format, file);
+  else if (format !== formatVersion) {
+    throw new PhotonError('invalid_config', `the file has format ${format}, but this program supports only format ${formatVersion}`, {
+      where: file,
+      next: 'Nothing was changed. Use the version of photoncloud-chainfire that wrote the file',
+    });
+  }
 }

@@ -23,8 +23,8 @@ export interface ClusterCache {
   revocation(fingerprint: string): KeyValue | undefined;
   /** Why an operator has barred this service from certificates on that node; undefined if it is not barred. */
   barred(subject: string, nodeId: string): string | undefined;
-  /** Whether the holder of this revoked certificate may replace it. */
-  mayReplace(fingerprint: string): boolean;
+  /** The record of a revoked certificate; undefined if there is none, or only an invalid one. */
+  revocationOf(fingerprint: string): RevokedCertificate | undefined;
   close(): void;
 }
 
@@ -90,10 +90,7 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
       [...revoked.values()].find(
         (record) => record.reissue === false && record.subject === subject && (record.node_id ?? nodeId) === nodeId,
       )?.reason,
-    mayReplace: (fingerprint) => {
-      const record = revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint));
-      return record !== undefined && record.reissue !== false;
-    },
+    revocationOf: (fingerprint) => revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
     close: () => mirror.close(),
   };
 }

@@ -20,6 +20,7 @@ import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { explainReason, withDetails } from '#model/reasons.ts';
+import { nodeDeleted } from '#plan/security/revocation.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import { AuthorityWatch } from './watch-authorities.ts';
@@ -368,7 +369,9 @@ class Handler {
     if (!authorities.trusted().some(({ issuing }) => issuing.caId === issuer)) throw new Unauthenticated('untrusted_ca', 'anonymous');
     if (identity.kind !== 'node') throw new Unauthenticated('wrong_kind', id);
     const revoked = known.revoked.has(fingerprint);
-    if (revoked && !known.mayReplace(fingerprint)) throw new Unauthenticated('revoked', id, joinAgain(identity.name));
+    const record = known.revocationOf(fingerprint);
+    if (revoked && (!record || record.reissue === false))
+      throw new Unauthenticated('revoked', id, joinAgain(identity.name, record?.reason));
     if (revoked && !mayReplace) throw new Unauthenticated('revoked', id);
     return { nodeId: identity.name, spiffeId: id, fingerprint, revoked };
   }
@@ -433,10 +436,12 @@ class Handler {
   }
 }
 
-/** The response for a node with a revoked certificate, which must join again. */
-function joinAgain(nodeId: string): object {
+/** The response for a node with a revoked certificate, which must join again. A secured store no longer lets it read the reason. */
+function joinAgain(nodeId: string, reason: string | undefined): object {
   const next = `To have this machine join again: photoncloud-ctl node token create --node ${nodeId} --replace`;
-  return { code: 'identity_revoked', message: `the certificate of the node ${nodeId} is revoked and will not be replaced`, next };
+  const message =
+    reason === nodeDeleted ? 'an operator deleted this node' : `the certificate of the node ${nodeId} is revoked and will not be replaced`;
+  return { code: 'identity_revoked', message, next };
 }
 
 function queued<T>(queue: PQueue, run: () => Promise<T>): Promise<T> {

@@ -81,6 +81,13 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL'] as const) {
   });
 }
 
+test('after SIGKILL, a test run leaves no booted machine, network or Docker engine', async () => {
+  const run = await startRun('host');
+  assert.ok(await run.isLeft());
+  await run.end('SIGKILL');
+  await waitFor('its end', async () => !(await run.isLeft()));
+});
+
 test('if a test run and its guard are killed, the next run removes everything they left', async () => {
   const previous = await startRun('host');
   const guards = childrenOf(previous.pid).filter(([, command]) => command.includes(' guard '));

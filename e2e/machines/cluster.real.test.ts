@@ -43,3 +43,27 @@ test('the agent and the store run with the given settings', async () => {
   await cluster.configureAgent(cluster.first, { policy: { logs: true } });
   await waitFor('the agent to allow logs', async () => (await cluster.admin.ctl(['logs', 'web'])).code === 0);
 });
+
+test("a container stops with its image's signal, unless run.stop_signal names one, even SIGTERM", async () => {
+  const image = 'localhost/stop-signal:1';
+  await cluster.first.must(`docker build -t ${image} -`, { input: `FROM ${busyboxImage}\nSTOPSIGNAL SIGUSR1\n` });
+  const script = 'for name in TERM USR1; do trap "echo $name; exit" $name; done; echo ready; httpd -f -p 8080 -h /www & wait';
+  const run = { image, command: ['sh', '-c', script], stop_timeout_s: 300 };
+  const services = [serviceOf('unnamed', {}, run), serviceOf('named', {}, { ...run, stop_signal: 'SIGTERM' })];
+  await deployer.apply(services, '--wait=300s');
+  // The agent removes a container after its stop, so read the output while it runs.
+  const outputs = ['unnamed', 'named'].map((name) =>
+    cluster.first.start(`docker logs --follow "$(docker ps --quiet --filter label=photoncloud.service=${name})"`),
+  );
+  await waitFor('both outputs', () => outputs.every((one) => one.output() === 'ready\n'));
+  await deployer.apply(services.map((service) => ({ ...service, replicas: 0 })));
+  assert.deepEqual(await Promise.all(outputs.map(async ({ ended }) => (await ended).stdout)), ['ready\nUSR1\n', 'ready\nTERM\n']);
+});
+
+test('after a reboot and after a power cut, the units start the cluster and its app again', async () => {
+  await cluster.first.reboot();
+  await routeAnswers();
+  await cluster.first.cutPower();
+  await cluster.first.boot();
+  await routeAnswers();
+});

@@ -6,7 +6,7 @@ import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/servers/dockerd.ts';
 import { type Machine, onAll } from './machine.ts';
 
-/** Has all commands of busybox in /bin. By default it serves /www, with /healthz, on port 8080. */
+/** Has all commands of busybox in /bin. By default it serves /www, with /healthz, on port 8080, and ends at SIGTERM. */
 export const busyboxImage = 'localhost/busybox:1';
 
 /** Creates `busyboxImage` from the machine's own busybox. */
@@ -14,7 +14,7 @@ export async function addBusyboxImage(machine: Machine): Promise<void> {
   await machine.must(`root=$(mktemp -d); cd "$root"; chmod 755 .
     mkdir bin www; mkdir -m 1777 tmp; echo ok >www/healthz
     cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin
-    tar -c . | docker import --change 'CMD ["httpd","-f","-p","8080","-h","/www"]' - ${busyboxImage}
+    tar -c . | docker import --change 'CMD trap exit TERM; httpd -f -p 8080 -h /www & wait' - ${busyboxImage}
     rm -r "$root"`);
 }
 

@@ -2,7 +2,7 @@
 // For machines with an installed cluster, see cluster.ts.
 //
 //   const site = await bootMachines('example', ['one', 'two']);
-//   const { code, stdout } = await site.machines[0].run('id', { user: 'nobody' });
+//   const { code, stdout } = await site.machines[0].run('id', { user: 'daemon' });
 //   await site.stop();
 //
 // Guarantees: each machine has its own host name, machine id and SSH host key, and Node.js in /usr/local/bin. It reaches only the other
@@ -135,6 +135,8 @@ interface Boot {
 export class Machine {
   readonly name: string;
   readonly ip: string;
+  /** Outside the machine: has its disk, and the name of its cgroups. */
+  readonly dir: string;
   readonly #hardware: Hardware;
   readonly #disk: string;
   #boot: Boot | undefined;
@@ -142,6 +144,7 @@ export class Machine {
   constructor(hardware: Hardware) {
     this.name = hardware.name;
     this.ip = hardware.net.address(hardware.last);
+    this.dir = hardware.dir;
     this.#hardware = hardware;
     this.#disk = join(hardware.dir, 'disk');
   }
@@ -154,7 +157,10 @@ export class Machine {
   /** Starts a line of bash, without the tests' environment. Throws if the machine is off. */
   start(line: string, { input = '', user }: RunOptions = {}): Running {
     const { pid, cgroups } = this.#running;
-    const enter = ['nsenter', `--target=${pid}`, '--all', '--root', '--wd', 'env', '-i', `PATH=${path}`, 'HOME=/root', 'LANG=C.UTF-8'];
+    // A shutdown pauses all processes for a moment. As their parent, nsenter would stop itself for good, and block the machine's end.
+    const parent = ['timeout', '--foreground', '0'];
+    const env = ['env', '-i', `PATH=${path}`, 'HOME=/root', 'LANG=C.UTF-8'];
+    const enter = ['nsenter', `--target=${pid}`, '--all', '--root', '--wd', '--no-fork', ...parent, ...env];
     const become = 'exec setpriv --reuid="$0" --regid="$(id -g "$0")" --init-groups --reset-env "$@"';
     const login = user === undefined ? [] : ['sh', '-c', become, user];
     const child = spawn(script('enter'), [cgroups, ...enter, ...login, 'bash', '--norc', '-c', line], { env: { PATH: path } });
@@ -222,7 +228,7 @@ export class Machine {
     return /^(running|degraded)$/m.test((await this.run('systemctl is-system-running --wait')).stdout);
   }
 
-  /** Lets systemd stop all units and turn the machine off. */
+  /** Lets systemd stop all units and turn the machine off. It waits 90 s for a container that ignores SIGTERM. */
   async shutDown(): Promise<void> {
     const { ended } = this.#running;
     await this.run('systemctl poweroff');
@@ -245,7 +251,7 @@ export class Machine {
       await this.#onSwitch('delete', boot.port).catch(() => undefined);
       if (!boot.isOver) process.kill(boot.pid, 'SIGKILL');
     }
-    await removeCgroups(basename(this.#hardware.dir));
+    await removeCgroups(basename(this.dir));
     await boot?.ended;
   }
 
@@ -272,6 +278,6 @@ export class Machine {
   /** For `Site.stop`. */
   async remove(): Promise<void> {
     await this.cutPower();
-    await removeMachine(this.#hardware.dir);
+    await removeMachine(this.dir);
   }
 }

@@ -2,6 +2,7 @@
 // Guarantees: every wait has a deadline. Its error names the awaited condition and the last result, and has the last lines of each log.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import Docker from 'dockerode';
@@ -319,11 +320,16 @@ interface EtcdEvents {
   Events?: { type?: number; kv: { key: string; value?: string } }[];
 }
 
-/** Records every write to the cluster from now on, as etcdctl reports it. */
-export async function watchWrites(cluster: Cluster): Promise<{ writes: Write[]; stop: () => void }> {
+/** Records every write to the cluster from now on, as etcdctl reports it. `dir` gets the files of its certificate. */
+export async function watchWrites(cluster: Stored & { dir: string }): Promise<{ writes: Write[]; stop: () => void }> {
   const writes: Write[] = [];
   const { revision } = await readStore(cluster, 'meta');
   const args = ['watch', '--prefix', key(cluster, ''), '--rev', String(revision + 1), '-w', 'json'];
+  for (const [part, pem] of Object.entries<Buffer>({ ...cluster.identity })) {
+    const file = join(cluster.dir, `watch-${part}.pem`);
+    writeFileSync(file, pem, { mode: 0o600 });
+    args.push(`--${part === 'ca' ? 'cacert' : part}=${file}`);
+  }
   const child: ChildProcess = spawn('etcdctl', args, {
     env: { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: cluster.endpoints.join(','), PHOTONCLOUD_SCRATCH: cluster.dir },
     stdio: ['ignore', 'pipe', 'inherit'],

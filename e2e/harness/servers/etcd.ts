@@ -17,8 +17,6 @@ const run = promisify(execFile);
 const readyTimeoutMs = 30_000;
 
 export interface EtcdOptions {
-  /** Listen address for clients; default 127.0.0.1. */
-  address?: string;
   /** PEM files for TLS. With `clientCertificates` the store requires a client certificate of the CA. */
   tls?: { certFile: string; keyFile: string; caFile: string; clientCertificates: boolean };
   /** Additional arguments of etcd, such as `--quota-backend-bytes=…`. */
@@ -143,7 +141,7 @@ class Etcd implements RunningEtcd {
     this.#flavour = flavour;
     this.#options = options;
     this.dataDir = dataDir;
-    this.endpoints = [`${options.tls ? 'https' : 'http'}://${options.address ?? '127.0.0.1'}:${client}`];
+    this.endpoints = [`${options.tls ? 'https' : 'http'}://127.0.0.1:${client}`];
     this.#peerUrl = `http://127.0.0.1:${peer}`;
     this.metricsUrl = `http://127.0.0.1:${metrics}`;
     this.#logFile = join(dataDir, 'etcd.log');

@@ -1,9 +1,12 @@
 // node run.ts SOCKET IMAGE [host]: a test run that starts one process or container of each kind, prints them as JSON, and runs until it is
 // ended.
-// host: also starts a network and a private Docker engine.
+// host: also starts a network, a private Docker engine, and a booted machine with a container.
 import { execFileSync, spawn } from 'node:child_process';
-import { join } from 'node:path';
-import { createNet, entering } from '#e2e/hosts/net.ts';
+import { basename, join } from 'node:path';
+import { entering } from '#e2e/hosts/net.ts';
+import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
+import { bootMachines } from '#e2e/machines/machine.ts';
+import { cgroupsOf } from '#e2e/harness/cgroups.ts';
 import { noteContainers } from '#e2e/harness/containers.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { startEtcd } from '#e2e/harness/servers/etcd.ts';
@@ -27,8 +30,13 @@ const deaf = spawn('sh', ['-c', 'trap "" INT TERM HUP; while :; do sleep 1; done
 const etcd = await startEtcd();
 const paths = [scratch.dir, etcd.dataDir];
 if (host !== undefined) {
-  const net = await createNet();
-  const { netns } = await net.addHost('one', 11);
+  const { net, machines } = await bootMachines('owned', ['booted']);
+  const [machine] = machines;
+  await addBusyboxImage(machine);
+  await machine.must(`docker run --detach ${busyboxImage}`);
+  // The kernel removes no cgroup that has a process, and the machine's mounts and namespaces end with its processes.
+  paths.push(net.switchNs, machine.dir, ...cgroupsOf(basename(machine.dir)));
+  const { netns } = await net.addHost('one', 12);
   paths.push(netns, (await startPrivateDocker({ enter: entering(netns) })).socketPath);
 }
 process.stdout.write(`${JSON.stringify({ paths, label, pids: [program.pid, app.pid, deaf.pid, etcd.pid] })}\n`);

@@ -3,97 +3,59 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, afterEach, before, test } from 'node:test';
 import { createServer } from 'node:tls';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { findRoot } from '#api/find-root.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/servers/etcd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import type { Program } from '#e2e/harness/scratch.ts';
-import {
-  apply,
-  call,
-  eventually,
-  instances,
-  type Manifest,
-  readRecord,
-  readyInstances,
-  serviceOf,
-  watchWrites,
-} from '#e2e/scenarios/support.ts';
-import { type Machine, startMachine } from './machines.ts';
-import { createNet, entering, inNet, type Net } from './net.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { call, instances, type Manifest, readRecord, readyInstances, serviceOf, watchWrites } from '#e2e/scenarios/support.ts';
+import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+import type { Machine, Running } from './machine.ts';
 
 const dataDir = '/var/lib/photoncloud';
+const appFile = '/opt/app.mjs';
 
-let net: Net;
-let etcd: RunningEtcd;
-let cluster: Cluster;
-let engine: DockerEngineHandle | undefined;
-/** Has Docker and the ingress. */
+let cluster: InstalledCluster;
+/** Has the store, the controller and the ingress. */
 let alpha: Machine;
 let beta: Machine;
 let gamma: Machine;
 
-before(async () => {
-  net = await createNet();
-  const [first, second, third] = await Promise.all([net.addHost('alpha', 11), net.addHost('beta', 12), net.addHost('gamma', 13)]);
-  etcd = await startEtcd({ address: net.gateway });
-  const where = { endpoints: etcd.endpoints, controllerAddress: net.gateway };
-  cluster = await startCluster({ name: 'joining', nodes: 0, ...where });
-  engine = await startPrivateDocker({ enter: entering(first.netns) });
-  await ensureBenchImage(engine);
-  alpha = await startMachine(cluster.scratch, { name: 'alpha', net: first, dockerSocket: engine.agentSocketPath });
-  beta = await startMachine(cluster.scratch, { name: 'beta', net: second });
-  gamma = await startMachine(cluster.scratch, { name: 'gamma', net: third });
-});
+const installApp = (machine: Machine): Promise<void> => machine.write(appFile, readFileSync(join(import.meta.dirname, '../load/app.mjs')));
 
-after(async () => {
-  for (const machine of [alpha, beta, gamma]) await machine?.stop();
-  await cluster?.stop();
-  await engine?.stop();
-  await etcd?.stop();
-  await net?.remove();
+before(async () => {
+  const setupOf = (name: string) => ({ name, joins: false });
+  cluster = await installCluster({ name: 'joining', machines: [setupOf('alpha'), setupOf('beta'), setupOf('gamma')] });
+  [alpha, beta, gamma] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
+  for (const machine of cluster.machines) await installApp(machine);
 });
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
 
 // ---------------------------------------------------------------- the operator's commands
 
 /** The printed join command for a machine. */
-function lineOf(...flags: string[]): Promise<string> {
-  return eventually(cluster, 'a line to join with', async () => {
-    const { code, stdout, stderr } = await cluster.ctl(['node', 'token', 'create', ...flags]);
-    assert.equal(code, 0, stderr);
-    return stdout;
-  });
-}
+const lineOf = (...flags: string[]): Promise<string> => joinCommand(cluster.admin, ...flags);
 
 /** The last join command of each machine, and its program. */
-const agents = new Map<Machine, { line: string; program: Program }>();
+const agents = new Map<Machine, { line: string; program: Running }>();
 
-function runOn(machine: Machine, line: string): Program {
-  const program = machine.run(line);
+function runOn(machine: Machine, line: string): Running {
+  const program = machine.start(line);
   agents.set(machine, { line, program });
   return program;
-}
-
-/** The output of a command on a machine. */
-async function outputOf(machine: Machine, line: string): Promise<string> {
-  const program = machine.run(line);
-  await program.exited;
-  return program.log();
 }
 
 const isActive = async ({ name }: Machine): Promise<boolean> => (await readRecord(cluster, `nodes/${name}`))?.['state'] === 'active';
 
 /** Waits for a condition; a timeout error includes the last output of the agents. */
 async function soon<T>(what: string, look: () => Promise<T> | T): Promise<NonNullable<T>> {
-  return eventually(cluster, what, look).catch((error: Error) => {
-    const words = [...agents.values()].map(({ program }) => `--- ${program.name}\n${program.log().slice(-3000)}`);
+  return waitFor(what, look).catch((error: Error) => {
+    const words = [...agents].map(([{ name }, { program }]) => `--- ${name}\n${program.output().slice(-3000)}`);
     throw new Error([error.message, ...words].join('\n'), { cause: error });
   });
 }
@@ -104,8 +66,7 @@ const joined = (...machines: Machine[]): Promise<boolean> =>
 /** Processes of instances on a machine: `PID INSTANCE`. */
 async function runningOn(machine: Machine): Promise<string[]> {
   const variable = 'PHOTONCLOUD_INSTANCE';
-  const found = await outputOf(
-    machine,
+  const { stdout: found } = await machine.run(
     `cd /proc; for p in [0-9]*; do tr '\\0' '\\n' < $p/environ | sed -n "s/^${variable}=/$p /p"; done 2>&1`,
   );
   return found.split('\n').filter((line) => /^\d+ \S+$/.test(line));
@@ -125,10 +86,10 @@ async function relayRunsOnce(...machines: Machine[]): Promise<void> {
 const wasLetGo = (machine: Machine): Promise<boolean> =>
   soon(`the word of ${machine.name}`, () => {
     const words = new RegExp(`an operator deleted this node.*photoncloud-ctl node token create --node ${machine.name} `);
-    return words.test(agents.get(machine)?.program.log() ?? '');
+    return words.test(agents.get(machine)?.program.output() ?? '');
   });
 
-const throughCaddy = (host: string, path: string) => call({ host: alpha.net.ip, port: 80 }, host, path);
+const throughCaddy = (host: string, path: string) => call({ host: alpha.ip, port: 80 }, host, path);
 
 // ---------------------------------------------------------------- joining
 
@@ -139,16 +100,16 @@ const throughCaddy = (host: string, path: string) => call({ host: alpha.net.ip, 
 async function standBetween(machine: Machine, api: URL, more = ''): Promise<Buffer[]> {
   const { issuing, root } = createAuthorities({ clusterId: cluster.clusterId, now: Date.now() });
   const { privateKey, privateKeyPem } = generateKey();
-  const { certPem } = issueServerCertificate(issuing, { dns: [], ips: [net.gateway], publicKey: privateKey, now: Date.now() });
+  const { certPem } = issueServerCertificate(issuing, { dns: [], ips: [api.hostname], publicKey: privateKey, now: Date.now() });
   const got: Buffer[] = [];
   const server = createServer({ key: privateKeyPem, cert: certPem + issuing.certPem + root.certPem + more }, (socket) => {
     socket.on('data', (data) => got.push(data)).on('error', () => undefined);
   });
-  await new Promise<void>((resolve) => server.unref().listen(0, net.gateway, resolve));
+  await new Promise<void>((resolve) => server.unref().listen(0, cluster.net.gateway, resolve));
   const { port } = server.address() as { port: number };
-  const rule = ['-p', 'tcp', '-d', net.gateway, '--dport', api.port, '-j', 'DNAT', '--to', `${net.gateway}:${port}`];
-  await inNet(machine.net.netns, 'iptables', '-w', '-t', 'nat', '-F');
-  await inNet(machine.net.netns, 'iptables', '-w', '-t', 'nat', '-A', 'OUTPUT', ...rule);
+  const rule = `ip daddr ${api.hostname} tcp dport ${api.port} dnat to ${cluster.net.gateway}:${port}`;
+  await machine.must(`nft 'add table ip impostor; flush table ip impostor
+    add chain ip impostor output { type nat hook output priority -100; }; add rule ip impostor output ${rule}'`);
   return got;
 }
 
@@ -157,21 +118,21 @@ test('an impostor of the API receives no data from a joining machine; without it
   const api = new URL(/https:\S+/.exec(line)?.[0] ?? '');
   const stranger = await standBetween(gamma, api);
   const refused = runOn(gamma, line);
-  assert.equal(await refused.exited, 1);
-  assert.match(refused.log(), /the server presented the root CA sha256:\w{64}, so nothing was sent; expected sha256:/);
+  assert.equal((await refused.ended).code, 1);
+  assert.match(refused.output(), /the server presented the root CA sha256:\w{64}, so nothing was sent; expected sha256:/);
   // The cluster's root certificate is public, so an impostor can send it too.
   const { rootPem } = await findRoot(api.href, [/sha256:(\w{64})/.exec(line)?.[1] ?? '']);
   const impostor = await standBetween(gamma, api, rootPem);
   const program = runOn(gamma, line);
-  await soon('the log to name the impostor', () => /The server at this address has no certificate of this cluster/.test(program.log()));
+  await soon('the log to name the impostor', () => /The server at this address has no certificate of this cluster/.test(program.output()));
   assert.deepEqual([stranger, impostor], [[], []]);
-  await inNet(gamma.net.netns, 'iptables', '-w', '-t', 'nat', '-F');
+  await gamma.must('nft delete table ip impostor');
   await joined(gamma);
 });
 
 /** The app of the load tests: it answers requests, or forwards them through the mesh. */
 function appOf(name: string, env: Record<string, string>, fields: Manifest): Manifest {
-  const command = [process.execPath, join(import.meta.dirname, '../load/app.mjs')];
+  const command = ['/usr/local/bin/node', appFile];
   return serviceOf(name, fields, { driver: 'process', image: undefined, command, env });
 }
 
@@ -179,16 +140,23 @@ test('machines join with only the printed command, and run containers, processes
   runOn(alpha, await lineOf('--roles', 'worker,ingress', '--labels', 'zone=a'));
   runOn(beta, await lineOf('--labels', 'zone=b'));
   await joined(alpha, beta);
-  await apply(
-    cluster,
-    serviceOf('web', { routes: [{ host: 'web.example' }] }, { image: benchImage }),
+  await cluster.admin.apply([
+    {
+      kind: 'MTLSPolicy',
+      policy_id: 'relay-to-back',
+      environment: 'prod',
+      source_service: 'relay',
+      target_service: 'back',
+      access: 'allow',
+    },
+    serviceOf('web', { routes: [{ host: 'web.example' }] }, { image: busyboxImage }),
     appOf('back', {}, { mtls_required: true, placement: { constraints: ['zone==a'] } }),
     appOf(
       'relay',
       { UPSTREAM: 'back' },
       { replicas: 2, placement: { constraints: ['zone in (b,c)'], max_per_node: 2 }, routes: [{ host: 'relay.example' }] },
     ),
-  );
+  ]);
   await soon('a container to be reached by its route', async () => (await throughCaddy('web.example', '/healthz')).body === 'ok\n');
   await soon('a call from one machine to another', async () => (await throughCaddy('relay.example', '/work')).status === 200);
   assert.match((await throughCaddy('relay.example', '/work')).body, /"service":"back"/);
@@ -197,6 +165,8 @@ test('machines join with only the printed command, and run containers, processes
 
 test('a reinstalled machine joins under its old id, and each instance runs once', async () => {
   await beta.reinstall();
+  await installPrograms(beta);
+  await installApp(beta);
   await revokeLease(cluster, 'liveness/beta');
   const line = await lineOf('--node', 'beta', '--replace');
   runOn(beta, line.replace('photoncloud-agent join', 'photoncloud-ctl node join'));
@@ -206,7 +176,7 @@ test('a reinstalled machine joins under its old id, and each instance runs once'
 
 test('when a node leaves, its instances move first, other apps run on, and its agent reports the removal', async () => {
   const others = await Promise.all([alpha, beta].map(runningOn));
-  const left = await cluster.ctl(['node', 'leave', 'gamma', '--wait=300s']);
+  const left = await cluster.admin.ctl(['node', 'leave', 'gamma', '--wait=300s']);
   assert.equal(left.code, 0, left.stderr);
   assert.deepEqual(await runningOn(gamma), []);
   await relayRunsOnce(alpha, beta);
@@ -223,7 +193,7 @@ test('when a node leaves, its instances move first, other apps run on, and its a
   const program = runOn(gamma, agents.get(gamma)?.line ?? '');
   await wasLetGo(gamma);
   assert.match(
-    program.log(),
+    program.output(),
     /the controller answered 403: .*\nthis machine could not join again; its agent continues with the existing identity/,
   );
 });
@@ -231,30 +201,30 @@ test('when a node leaves, its instances move first, other apps run on, and its a
 test('if a node is deleted while cut off, API, sidecars and store refuse it, and its agent logs how to rejoin', async () => {
   const [instance] = await instances(cluster, 'relay');
   assert.ok(instance?.node_id === 'beta');
-  const ask = () => outputOf(beta, `curl -sS -w '%{http_code}' http://127.0.0.1:${instance.port}/work`);
+  const ask = () => beta.must(`curl -sS -w '%{http_code}' http://127.0.0.1:${instance.port}/work`);
   assert.match(await ask(), /"service":"back".*200$/s);
   const running = await runningOn(beta);
-  await beta.net.cut();
+  await beta.disconnect();
   await revokeLease(cluster, 'liveness/beta');
-  const gone = await cluster.ctl(['node', 'delete', 'beta', '--force']);
+  const gone = await cluster.admin.ctl(['node', 'delete', 'beta', '--force']);
   assert.equal(gone.code, 0, gone.stderr);
-  const { writes, stop } = await watchWrites(cluster);
-  await beta.net.heal();
+  const { writes, stop } = await watchWrites({ ...cluster, dir: alpha.dir });
+  await beta.reconnect();
   await wasLetGo(beta);
   assert.match(await ask(), /502$/);
-  const sidecar = readFileSync(alpha.pathOf(`${dataDir}/processes/mesh-agent.log`), 'utf8');
+  const sidecar = await alpha.read(`${dataDir}/processes/mesh-agent.log`);
   assert.match(sidecar, /refused: the certificate \w+ of \S+\/service\/relay is revoked"/);
   const own = '--cacert bundle.pem --cert */cert.pem --key */key.pem';
-  const answer = await outputOf(beta, `cd ${dataDir}/identity && curl -sS ${own} ${cluster.controllers[0]?.apiUrl}/v1/cluster`);
+  const answer = await beta.must(`cd ${dataDir}/identity && curl -sS ${own} https://${alpha.ip}:8443/v1/cluster`);
   assert.match(answer, /^{"code":"identity_revoked"/);
   assert.deepEqual(await runningOn(beta), running, 'its apps still run');
-  stop();
   const byBeta = writes.filter(({ path, value }) => /^(nodes|liveness)\/beta$/.test(path) || value.includes('agent/beta'));
   assert.deepEqual(byBeta, []);
 
   // The suggested command works: the agent adopts the new identity.
-  const again = beta.run(await lineOf('--node', 'beta', '--labels', 'zone=b'));
-  assert.equal(await again.exited, 0, again.log());
+  await beta.must(await lineOf('--node', 'beta', '--labels', 'zone=b'));
   await joined(beta);
+  await soon('the watch to show that the node writes again', () => writes.some(({ path }) => path === 'liveness/beta'));
+  stop();
   await relayRunsOnce(alpha, beta);
 });

@@ -2,18 +2,13 @@
 // Guarantees for an app: its user has no supplementary groups if the agent is root, and no program gives it more privileges. Its variables
 // take effect only after the last helper: they also change other programs, such as LD_PRELOAD. They are in no argument list.
 import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, isAbsolute, join } from 'node:path';
+import { delimiter, dirname, isAbsolute, join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
+import { closeAbstractSockets, isVisible } from './confinement.ts';
 import { asUser } from './users.ts';
 
 export const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-
-/**
- * A shell that waits for the program and writes its exit code to an open file. It ignores the stop signals, which go to the whole group. If
- * it is killed too, it writes nothing.
- */
-const keepExit = 'trap : HUP INT QUIT TERM USR1 USR2; "$@" 3>&-; c=$?; echo "$c" >&3; exit "$c"';
 
 /** The environment of a program. */
 export interface Variables {
@@ -22,10 +17,12 @@ export interface Variables {
   marks: Record<string, string>;
 }
 
+/** What a confined process needs: the script that confines it, or the flags of `nsenter` that lead into the namespaces of an app. */
+export type Confining = { script: string } | { enter: readonly string[] };
+
 /** How to start the program of a spec. Throws `process_failed` if a program is missing, or if this agent cannot change the user. */
-export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
-  const program = [executable(spec.command, env.PATH), ...spec.args];
-  const waiter = spec.keepExit ? ['/bin/sh', '-c', keepExit, 'sh'] : [];
+export function launchOf(spec: ProcessSpec, { env, marks }: Variables, confining?: Confining): Launch {
+  const program = [executable(spec, env.PATH), ...spec.args];
   const launch = ([command = '', ...args]: string[], variables: Launch['env']): Launch => ({
     command,
     args,
@@ -34,14 +31,40 @@ export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
   });
   if (!spec.isApp) {
     const user = spec.uid === undefined ? [] : [helper('setpriv'), ...asUser(spec)];
-    return launch([...user, ...waiter, ...program], { ...env, ...marks });
+    return launch([...user, ...(spec.keepExit ? waiter(spec) : []), ...program], { ...env, ...marks });
   }
   const packed = Object.fromEntries(Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]));
   const unpack = [helper('env'), '-S', ['-i', '--', ...Object.keys(packed).map((name) => `\${${name}}`)].join(' ')];
   // `env` would read a path with this sign as a variable.
-  const exec = program[0]?.includes('=') ? [helper('setpriv'), '--no-new-privs', '--'] : [];
-  const drop = [helper('setpriv'), ...userFlags(spec), '--no-new-privs', '--'];
-  return launch([...drop, ...waiter, ...unpack, ...exec, ...program], { ...packed, ...marks });
+  const exec = program[0]?.includes('=') ? withoutPrivileges([]) : [];
+  return launch([...restrictions(spec, confining), ...unpack, ...exec, ...program], { PATH: defaultPath, ...packed, ...marks });
+}
+
+function restrictions(spec: ProcessSpec, confining: Confining | undefined): string[] {
+  const drop = withoutPrivileges(userFlags(spec));
+  if (!spec.confinement) return [...drop, ...(spec.keepExit ? waiter(spec) : [])];
+  const { gid, name, uid } = spec;
+  if (!confining || !uid || !gid) throw new PhotonError('internal', `process ${name} cannot be confined`);
+  const scope = [helper('perl'), '-e', closeAbstractSockets, '--'];
+  // Nothing runs as root among the files of an app that has started.
+  if ('enter' in confining)
+    return [helper('nsenter'), ...confining.enter, `--setuid=${uid}`, `--setgid=${gid}`, '--', ...withoutPrivileges([]), ...scope];
+  // The first child of the waiter is the first process of the namespace.
+  const namespaces = [helper('unshare'), '--mount', '--pid', '--ipc', '--', ...waiter(spec)];
+  return [...namespaces, '/bin/sh', '-c', confining.script, 'sh', ...drop, ...scope];
+}
+
+function withoutPrivileges(flags: readonly string[]): string[] {
+  return [helper('setpriv'), ...flags, '--no-new-privs', '--'];
+}
+
+/**
+ * A shell that waits for the program; with `keepExit` it writes the exit code to an open file. It ignores the stop signals, which go to the
+ * whole group. If it is killed too, it writes nothing.
+ */
+function waiter({ keepExit }: ProcessSpec): string[] {
+  const keep = keepExit ? 'echo "$c" >&3; ' : '';
+  return ['/bin/sh', '-c', `trap : HUP INT QUIT TERM USR1 USR2 PIPE; "$@" 3>&-; c=$?; ${keep}exit "$c"`, 'sh'];
 }
 
 /** Only root can change the user and the groups. */
@@ -58,14 +81,22 @@ function helper(name: string): string {
   const found = placesOf(name, defaultPath).find(isExecutable);
   if (found !== undefined) return found;
   throw new PhotonError('process_failed', `the node has no program ${name}, which the agent needs to start processes`, {
-    next: 'Install the packages util-linux and coreutils there',
+    next: 'Install the packages util-linux, coreutils and perl-base there',
   });
 }
 
 /** The absolute path of an executable program. */
-function executable(command: string, path: string): string {
-  const found = placesOf(command, path).find(isExecutable);
+function executable({ command, confinement }: ProcessSpec, path: string): string {
+  const found = placesOf(command, path).find((place) => isExecutable(place) && (!confinement || isVisible(place, confinement)));
   if (found !== undefined) return found;
+  // The same words for a missing and a hidden file: the author of a service must not learn which files the machine has.
+  if (confinement) {
+    const directory = isAbsolute(command) ? dirname(command) : 'DIRECTORY';
+    throw new PhotonError('process_failed', `no executable program ${command} among the files that the process sees on this node`, {
+      facts: { command },
+      next: `Install it below /usr or /opt, or add its directory to run.volumes, which needs a grant: { source: ${directory}, target: ${directory}, read_only: true }`,
+    });
+  }
   throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
     facts: { command },
     expected: 'an absolute path, or a name in the PATH',

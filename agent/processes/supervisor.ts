@@ -16,11 +16,12 @@ import { basename, dirname, join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
+import type { Clock, Launch, ObservedProcess, OpenVolume, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
-import { defaultPath, launchOf, type Variables } from './launch.ts';
+import { confined, namespacesOf, setupScript } from './confinement.ts';
+import { type Confining, defaultPath, launchOf, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
 import { tryKill } from '#platform/system/exec.ts';
@@ -98,8 +99,11 @@ export interface LocalStarter extends ProcessStarter {
    * Returns their names.
    */
   endForgotten(): Promise<string[]>;
-  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
-  attach(spec: ProcessSpec): Promise<AttachedProcess>;
+  /**
+   * Starts a process for a person; with `confinement`, in that of `app`. It has no state file, so that it is not listed, and `endForgotten`
+   * ends it.
+   */
+  attach(spec: ProcessSpec, app: Pick<ObservedProcess, 'pid' | 'startTime'>): Promise<AttachedProcess>;
 }
 
 /** A process whose input and output the agent passes on. */
@@ -152,8 +156,20 @@ class Starter implements LocalStarter {
     return [...tokens.values()].sort();
   }
 
-  async attach(spec: ProcessSpec): Promise<AttachedProcess> {
-    const prepared = await this.#prepared(spec, {});
+  async attach(spec: ProcessSpec, app: Pick<ObservedProcess, 'pid' | 'startTime'>): Promise<AttachedProcess> {
+    const namespaces = spec.confinement && namespacesOf(app.pid, app.startTime);
+    try {
+      const attached = await this.#attach(spec, namespaces && { enter: namespaces.flags });
+      void attached.exited.then(() => namespaces?.close());
+      return attached;
+    } catch (error) {
+      namespaces?.close();
+      throw error;
+    }
+  }
+
+  async #attach(spec: ProcessSpec, confining: Confining | undefined): Promise<AttachedProcess> {
+    const prepared = await this.#prepared(spec, {}, confining);
     const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
     let group = child.pid;
     const end = async (): Promise<void> => {
@@ -200,7 +216,7 @@ class Starter implements LocalStarter {
     return found;
   }
 
-  async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}): Promise<ObservedProcess> {
+  async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}, volumes: readonly OpenVolume[] = []): Promise<ObservedProcess> {
     if (!namePattern.test(spec.name)) {
       throw new PhotonError('process_failed', `${spec.name} is not a valid process name`, {
         expected: 'letters, digits, "-", "_" and "."',
@@ -214,7 +230,7 @@ class Starter implements LocalStarter {
         // Processes left by the crash could still use the port.
         await this.#endFamily(previous);
       }
-      return this.#launch(spec, secretEnv);
+      return this.#launch(spec, secretEnv, volumes);
     });
   }
 
@@ -269,8 +285,14 @@ class Starter implements LocalStarter {
     if (!state || !this.#running(state)) return { output: 'the app does not run' };
     // With the token, the check ends with the app.
     const { env, marks } = variablesOf(spec, secretEnv, state.token);
-    const launch = (mark: Variables['marks']): Launch => launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
-    return runCheck(launch, this.#cgroups.entrances(this.#group(spec.name)), timeoutMs);
+    const namespaces = spec.confinement && namespacesOf(state.pid ?? 0, state.startTime ?? '');
+    const launch = (mark: Variables['marks']): Launch =>
+      launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } }, namespaces && { enter: namespaces.flags });
+    try {
+      return await runCheck(launch, this.#cgroups.entrances(this.#group(spec.name)), timeoutMs);
+    } finally {
+      namespaces?.close();
+    }
   }
 
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
@@ -477,11 +499,11 @@ class Starter implements LocalStarter {
   }
 
   /** Prepares everything for a start, including limits. */
-  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<Prepared> {
+  async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, confining?: Confining): Promise<Prepared> {
     const { name } = spec;
     // The path in the token identifies the state directory to other programs.
     const token = `${this.#file(name, 'json')}#${randomBytes(16).toString('hex')}`;
-    const launch = launchOf(spec, variablesOf(spec, secretEnv, token));
+    const launch = launchOf(spec, variablesOf(spec, secretEnv, token), confining);
     if (spec.cwd !== undefined && !existsSync(spec.cwd)) {
       throw new PhotonError('process_failed', `the working directory of ${name} is missing`, { where: spec.cwd });
     }
@@ -491,11 +513,11 @@ class Starter implements LocalStarter {
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
-  async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
+  async #launch(spec: ProcessSpec, secretEnv: Record<string, string>, volumes: readonly OpenVolume[]): Promise<ObservedProcess> {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.
     this.#cgroups.remove(this.#group(name));
-    const prepared = await this.#prepared(spec, secretEnv);
+    const prepared = await this.#prepared(spec, secretEnv, spec.confinement && { script: setupScript(this.#dir, volumes) });
     const { intent } = prepared;
     await this.#write(intent);
     try {
@@ -503,6 +525,7 @@ class Starter implements LocalStarter {
       const pid = await born(child, spec.command);
       const state = { ...intent, pid, startTime: kernelProcess(pid)?.startTime ?? '', startedAt: this.#clock.now() };
       this.#onExit(child, state);
+      if (spec.confinement) await confined(child, name);
       await this.#write(state);
       this.#seen.add(name);
       return this.#observedNow(state);
@@ -521,7 +544,7 @@ class Starter implements LocalStarter {
     try {
       // Programs that open /dev/stdout again need the permission.
       if (spec.uid !== undefined && spec.gid !== undefined) fchownSync(log, spec.uid, spec.gid);
-      const child = fork(prepared, exit === undefined ? ['ignore', log, log] : ['ignore', log, log, exit]);
+      const child = fork(prepared, ['ignore', log, spec.confinement ? 'pipe' : log, ...(exit === undefined ? [] : [exit])]);
       child.unref();
       return child;
     } finally {

@@ -78,6 +78,7 @@ export class SnapshotMaker {
     };
     const waits = waitsOf(executor);
     const processUsers = await this.#context.users.choose(reading.desired.assignments);
+    const confinedUids = this.#context.users.ownRange();
     const packetFilter = await this.#packetFilter(machine, reading, busy, processUsers);
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
@@ -102,6 +103,7 @@ export class SnapshotMaker {
       engines: machine.engines,
       networks: machine.networks,
       ...(processUsers && { processUsers }),
+      ...(confinedUids && { confinedUids }),
       ...(packetFilter && { packetFilter }),
       ...(names && { names }),
       images: new Set(this.#context.images.keys()),

@@ -99,7 +99,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       const engine = on(make());
       assert.deepEqual(
         { driver: engine.driver, images: !!engine.images, networks: !!engine.networks, volumes: !!engine.volumes, check: !!engine.check },
-        { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.fields.includes('volumes'), check: !row.schedulesChecks },
+        { driver, images: row.hasImage, networks: row.hasOwnNetwork, volumes: row.isContainer, check: !row.schedulesChecks },
       );
     });
 
@@ -208,7 +208,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       }
     });
 
-    if (row.fields.includes('volumes'))
+    if (row.isContainer)
       it('deletes a volume that it has created, unless a container uses it, and none of another node', async () => {
         const test = make();
         const [engine, other] = [on(test), on(test, 'node-2')];

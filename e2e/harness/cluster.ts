@@ -19,6 +19,9 @@ import { isObject } from '#model/json.ts';
 /** The longest lease that a controller accepts. */
 export const longLeaseS = 300;
 
+/** With it, agents of root do not confine processes, which need Node.js and the files of this checkout. e2e/machines tests confined ones. */
+const processUser = '65533:65533';
+
 export interface ClusterOptions {
   name: string;
   /** Agents on node-1 …, at 127.0.0.11 …. */
@@ -329,7 +332,7 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       node: { node_id: nodeId },
       controller: { api: joinArgs.filter((arg) => arg.startsWith('https://')) },
       docker: docker ? { enabled: true, socket: docker.agentSocketPath, network_pool: '10.212.0.0/16' } : { enabled: false },
-      process: { enabled: true },
+      process: { enabled: true, user: processUser },
       mesh: { enabled: true, command: commandOf('mesh-agent'), default_mode: 'auto' },
       caddy: options.caddy === false ? { mode: 'off' } : { mode: 'managed', listen: [`${ip}:${ingressPort}`] },
       health: { listen: health },

@@ -49,7 +49,14 @@ export interface DriverAbilities {
 
 const table: Readonly<Record<DriverName, DriverAbilities>> = {
   docker: { hasImage: true, isContainer: true, hasOwnNetwork: true, usesMachineUsers: false, schedulesChecks: true, fields: driverFields },
-  process: { hasImage: false, isContainer: false, hasOwnNetwork: false, usesMachineUsers: true, schedulesChecks: false, fields: [] },
+  process: {
+    hasImage: false,
+    isContainer: false,
+    hasOwnNetwork: false,
+    usesMachineUsers: true,
+    schedulesChecks: false,
+    fields: ['volumes'],
+  },
 };
 
 /** All drivers, in the order in which nodes report them. */

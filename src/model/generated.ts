@@ -317,7 +317,7 @@ export interface Run {
      */
     source: string;
     /**
-     * Absolute path inside the container.
+     * Absolute path inside the container. For a process, the same as `source`.
      */
     target: string;
     /**

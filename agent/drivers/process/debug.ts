@@ -1,4 +1,4 @@
-// Commands beside the processes of apps, for people: as the app's user, in its directory, and with its environment except secrets.
+// Commands beside the processes of apps, for people: with the app's user, confinement and environment, except secrets.
 // Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when the next agent starts.
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -8,11 +8,12 @@ import { PhotonError } from '#model/errors.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
-import { findProgram, runTool } from '#platform/system/exec.ts';
+import { findProgram } from '#platform/system/exec.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
 import { commandLine } from '#agent/debug/command-line.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
+const resizeTimeoutMs = 15_000;
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];
 
 /** Undefined if no process of this instance runs. */
@@ -31,8 +32,9 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
   const { keepExit: _exit, labels: _labels, ...spec } = app.spec;
   const env = { ...spec.env, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
   const name = `debug-${randomBytes(4).toString('hex')}`;
-  const cwd = `/proc/${app.pid}/cwd`;
-  const { child, end, exited } = await starter.attach({ ...(await userOf(app.pid)), ...spec, name, command: program, args, env, cwd });
+  const cwd = spec.confinement ? '/' : `/proc/${app.pid}/cwd`;
+  const beside = { ...(await userOf(app.pid)), ...spec };
+  const { child, end, exited } = await starter.attach({ ...beside, name, command: program, args, env, cwd }, app);
   child.stdin.on('error', () => undefined);
   return {
     input: child.stdin,
@@ -44,7 +46,9 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
     },
     resize: async (size) => {
       const path = terminal && terminalOf(child.pid ?? 0);
-      if (path !== undefined) await runTool('stty', ['-F', path, ...sizeArguments(size)]).catch(() => undefined);
+      // A confined app has terminals of its own.
+      if (path !== undefined)
+        await starter.check(beside, ['stty', '-F', path, ...sizeArguments(size)], resizeTimeoutMs).catch(() => undefined);
     },
     exitCode: () => exited,
     remove: end,

@@ -1,17 +1,28 @@
 // The engine of the driver process: runs units as detached processes.
 // Guarantees: created units are saved on disk. The next agent finds running ones by pid and start time. If a unit's file is lost, its
-// process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Processes are not isolated:
-// fields that only containers support are refused, not ignored.
+// process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
+// only containers support are refused, not ignored.
 import { defaultStopSignal } from '#model/defaults.ts';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
-import type { Engine, ObservedProcess, Output, ProcessSpec, ProcessStarter, Unit, UnitLabels, UnitSpec } from '#platform/ports.ts';
+import type {
+  Engine,
+  ObservedProcess,
+  OpenVolume,
+  Output,
+  ProcessSpec,
+  ProcessStarter,
+  Unit,
+  UnitLabels,
+  UnitSpec,
+} from '#platform/ports.ts';
+import { normalizePath } from '#plan/access/host-access.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
-import type { Ceiling } from '#agent/drivers/host-paths.ts';
+import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 
@@ -95,7 +106,9 @@ class ProcessEngine implements Engine {
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkPortFree)(port);
       const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
       for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
-      await this.#starter.start(await processSpec(spec), secretEnv);
+      const launched = await processSpec(spec);
+      const volumes = spec.isConfined ? spec.volumes : [];
+      await withVolumes(volumes, this.#options.ceiling, (opened) => this.#starter.start(launched, secretEnv, opened));
       this.#errors.delete(instance);
     } catch (error) {
       this.#errors.set(instance, asPhotonError(error).explain());
@@ -216,6 +229,16 @@ function refuseUnsupported(spec: UnitSpec): void {
   }
 }
 
+/** Holds all volumes open during `use`. */
+function withVolumes<T>([volume, ...others]: UnitSpec['volumes'], ceiling: Ceiling, use: (opened: OpenVolume[]) => Promise<T>): Promise<T> {
+  if (!volume) return use([]);
+  const { readOnly: isReadOnly, source } = volume;
+  return withHostPath({ kind: isReadOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, ({ held, real, stats }) => {
+    const kind = stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : 'special';
+    return withVolumes(others, ceiling, (opened) => use([{ path: normalizePath(source), real, held, kind, isReadOnly }, ...opened]));
+  });
+}
+
 async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
   const [command = '', ...rest] = spec.command ?? [];
   return {
@@ -225,6 +248,7 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
     env: { ...spec.env, ...(spec.publish ? { PORT: String(spec.publish.port) } : {}) },
     labels: { ...spec.labels },
     isApp: true,
+    ...(spec.isConfined && { confinement: { volumes: spec.volumes.map(({ source }) => normalizePath(source)) } }),
     ...(spec.once ? { keepExit: true } : {}),
     // The agent may have been started in a directory that this user can't read.
     ...(spec.user === undefined ? {} : { cwd: '/', ...(await resolveUser(spec.user)) }),

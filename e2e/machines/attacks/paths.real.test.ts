@@ -57,7 +57,8 @@ test('a process that replaces the directory of its env_file with a link gets no 
   const until = (file: string): string => `until [ -e /srv/worker/${file} ]; do sleep 0.1; done`;
   const script = `${note}; ${until('checked')}; ${swap}; ${until('end')}; exit 1`;
   const health = { type: 'command', command: ['/bin/sh', '-c', `${note}; touch /srv/worker/checked`], interval_s: 1, timeout_s: 60 };
-  await grant({ ...scripted('worker', script, { driver: 'process', env_file: '/srv/worker/conf/env' }), health });
+  const volumes = [{ source: '/srv/worker', target: '/srv/worker' }];
+  await grant({ ...scripted('worker', script, { driver: 'process', env_file: '/srv/worker/conf/env', volumes }), health });
   assert.equal((await refusal('worker', link('/srv/worker/conf'))).reason_code, 'probe_failed');
   await machine.must('touch /srv/worker/end');
   await refusal('worker', /^process_failed: env_file: \/srv\/worker\/conf is a symbolic link/);

@@ -137,6 +137,13 @@ function checkDriver(run: Run, refuse: Refuse): void {
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
+    if (!abilitiesOf(run).isContainer && volume.source !== volume.target)
+      refuse(
+        `$.run.volumes[${at}].source`,
+        volume.source,
+        'same_path',
+        'must be the same as target: a process sees a path of its node at the same place',
+      );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
     if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;

@@ -198,7 +198,11 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ['a process with an empty command', { run: { driver: 'process', command: [''] } }, '$.run.command'],
     ['a process with an image', { run: { driver: 'process', command: ['/a'], image: 'x' } }, '$.run.image'],
     ['a process with a sandbox', { run: { driver: 'process', command: ['/a'], sandbox: {} } }, '$.run.sandbox'],
-    ['a process with volumes', { run: { driver: 'process', command: ['/a'], volumes: [] } }, '$.run.volumes'],
+    ...['data', '/elsewhere'].map((source): [string, object, string] => [
+      `a process with the volume ${source} at another path`,
+      { run: { driver: 'process', command: ['/a'], volumes: [{ source, target: '/data' }] } },
+      '$.run.volumes[0].source',
+    ]),
     ['a process with secret files', { run: { driver: 'process', command: ['/a'], secret_files: [] } }, '$.run.secret_files'],
     ['a relative volume', { run: { image: 'x', volumes: [{ source: '../a', target: '/a' }] } }, '$.run.volumes[0].source'],
     [

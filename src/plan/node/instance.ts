@@ -2,7 +2,14 @@
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
 // (`stop_after_s`, `health.restart_after_s`). An unreachable engine causes no step. A leaving unit is drained before it is stopped. No
 // instance waits for another one.
-import { areNamesUnproven, isFilterPending, isHostFilterPending, isSidecarPending, tableOf } from './packet-filter/packet-filter.ts';
+import {
+  areNamesUnproven,
+  confinementGate,
+  isFilterPending,
+  isHostFilterPending,
+  isSidecarPending,
+  tableOf,
+} from './packet-filter/packet-filter.ts';
 import { cgroupNameOf } from './packet-filter/host-network.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
@@ -18,7 +25,7 @@ import { livenessDueMs } from './health/restart-unready.ts';
 import { frozen } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
-import { userOf } from './process-users.ts';
+import { isConfined, userOf } from './process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
 
 /** Shortest drain: callers need this time to learn of it. */
@@ -181,6 +188,8 @@ function stepsTowardsRunning(at: Position): Steps {
       const why = crash && sentenceOf(crash.reason);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
+      const unconfined = confinementGate(snapshot, work.assignment);
+      if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
       return { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
@@ -222,6 +231,8 @@ function startGate(at: Position): Reason | undefined {
   const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
+  const unconfined = confinementGate(snapshot, work.assignment);
+  if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
   const certificate = snapshot.mesh.certificates.get(service);
@@ -339,6 +350,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     secretFiles: run.secret_files,
     ...(run.user !== undefined && { user: run.user }),
+    ...(isConfined(snapshot, assignment) && { isConfined: true }),
     volumes: run.volumes.map(({ external, read_only: readOnly, source, target }) => ({
       source,
       target,

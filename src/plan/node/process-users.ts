@@ -46,3 +46,8 @@ export function servicesWithoutUser(assignments: readonly Assignment[]): string[
 export function userOf(processUsers: NodeSnapshot['processUsers'], assignment: Assignment): string | undefined {
   return appAbilitiesOf(assignment)?.usesMachineUsers ? (assignment.run?.user ?? processUsers?.get(assignment.service)) : undefined;
 }
+
+/** Whether a new process of the assignment sees only the machine's programs, and reaches only its own ports there. */
+export function isConfined({ confinedUids }: Pick<NodeSnapshot, 'confinedUids'>, assignment: Assignment): boolean {
+  return confinedUids !== undefined && appAbilitiesOf(assignment)?.usesMachineUsers === true && assignment.run?.user === undefined;
+}

@@ -294,6 +294,8 @@ export interface NodeSnapshot {
    * agent's user.
    */
   processUsers?: ReadonlyMap<string, string>;
+  /** Present if the agent chooses these users itself. Their processes are confined. */
+  confinedUids?: { from: number; to: number };
   /** Images that this agent has pulled or found. */
   images: ReadonlySet<string>;
   /** An image that this node may remove now. */

@@ -91,6 +91,8 @@ export interface UnitSpec {
   envFile?: string;
   secretFiles: { source: string; target: string }[];
   user?: string;
+  /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
+  isConfined?: boolean;
   /** `isExternal`: a named volume that the cluster did not create. */
   volumes: { source: string; target: string; readOnly: boolean; isExternal?: boolean }[];
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */

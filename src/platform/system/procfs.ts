@@ -277,11 +277,10 @@ export function inheritableDescriptors(): number[] {
   return readdirSync('/proc/self/fd').filter(isInheritable).map(Number);
 }
 
-/** The terminal that a process has open, such as /dev/pts/0; undefined if there is none. */
+/** The terminal that a process or a descendant has open, such as /dev/pts/0; undefined if there is none. */
 export function terminalOf(pid: number): string | undefined {
-  const directory = `/proc/${pid}/fd`;
-  return namesIn(directory)
-    .map((name) => linkOf(`${directory}/${name}`))
+  return withDescendants(pid)
+    .flatMap((one) => namesIn(`/proc/${one}/fd`).map((name) => linkOf(`/proc/${one}/fd/${name}`)))
     .find((link) => /^\/dev\/pts\/\d+$/.test(link));
 }
 

@@ -1,7 +1,7 @@
 // Plans the packet filter of a node: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
-// sidecar opens it, and until the sidecar has closed it.
+// sidecar opens it, and until the sidecar has closed it. The rules of confined processes follow the saved state in any case.
 import { parseCalledName } from '#model/address.ts';
 import { hostPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
@@ -13,11 +13,12 @@ import { shortened } from '#model/unit-names.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
-import { userOf } from '#plan/node/process-users.ts';
+import { isConfined, userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { controlAddress, hostPort, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupNameOf, type HostService } from './host-network.ts';
+import { confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
 import {
   type FixedPort,
@@ -32,6 +33,8 @@ import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
 export const packetFilterKey = 'packet-filter';
 const hostsKey = 'hosts-file';
+/** Begins a script that has created the table only for confined processes. */
+const noOtherRules = '# no other rules yet\n';
 
 /** Start of the tables of all agents. */
 export const tablePrefix = 'photoncloud_';
@@ -118,6 +121,18 @@ export function isSidecarPending({ mesh, names, waits }: NodeSnapshot, service: 
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
 }
 
+/** Why a confined process must not start: without its rules, it would reach every port of the machine. */
+export function confinementGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  if (!isConfined(snapshot, assignment)) return undefined;
+  const { clusterId, nodeId, packetFilter, waits } = snapshot;
+  if (!packetFilter) return reasonOf('confinement_off', { problem: 'mesh.packet_filter is false' });
+  if (!packetFilter.view.known) return reasonOf('confinement_off', { problem: packetFilter.view.reason });
+  const { table, written } = packetFilter.view.value;
+  if (table !== 'absent' && written?.rules.endsWith(confinedText(snapshot, packetFilter, tableOf(clusterId, nodeId)))) return undefined;
+  const failed = waits.get(packetFilterKey);
+  return failed ? reasonOf('confinement_off', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
+}
+
 /** What is open on this node, or does not work. */
 export function filterProblem({
   packetFilter,
@@ -147,11 +162,16 @@ export function planPacketFilter(snapshot: NodeSnapshot): Steps {
 function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): NodeAction[] {
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
-  const range = rangeOf(packetFilter);
+  const [previous = table === 'absent' ? noOtherRules : ''] = written?.rules.split(confinedHeading) ?? [];
   // Rules from the saved desired state are better than none.
-  const mayChange = snapshot.trustLevel === 'trusted' || (table === 'absent' && written === undefined);
-  const rules = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? written?.rules;
-  if (rules === undefined || (table === 'current' && rules === written?.rules && (range === undefined || isLocal))) return [];
+  const mayChange = snapshot.trustLevel === 'trusted' || previous === noOtherRules;
+  const others = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? previous;
+  // Confined processes also start without the store and without Docker. The table may then have the other rules of a previous agent.
+  const rules = others + confinedText(snapshot, packetFilter, tableOf(snapshot.clusterId, snapshot.nodeId));
+  const isPartial = others === '' || others === noOtherRules;
+  const range = isPartial ? undefined : rangeOf(packetFilter);
+  const isIntact = table === 'current' || (others === '' && table === 'changed');
+  if ((isPartial && rules === others) || (isIntact && rules === written?.rules && (range === undefined || isLocal))) return [];
   const reason =
     written === undefined
       ? 'the agent has started'

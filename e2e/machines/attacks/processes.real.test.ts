@@ -1,0 +1,213 @@
+// A deployer's process tries to become a user of the machine, and to reach its files, sockets, ports and processes.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { Client } from '#chainfire/testing/client.ts';
+import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
+import { key, readRecord, readStore } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { quote } from '#e2e/machines/machine.ts';
+import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
+
+let cluster: InstalledCluster;
+let deployer: Person;
+
+/** Runs the body of each request in a shell. */
+const shellApp = `require('http').createServer(async (request, response) => {
+  const script = await require('stream/consumers').text(request);
+  require('child_process').exec('exec 2>&1; ' + script, (_, output) => response.end(output));
+}).listen(process.env.PORT, process.env.HOST)`;
+
+/** Programs of the machine that answer every user. */
+const listeners = `process.umask(0);
+for (const place of [7001, '/run/open.sock', '/opt/open.sock', '/usr/local/open.sock', '\\0open'])
+  require('net').createServer((socket) => socket.on('error', () => {}).end('reached')).listen(place);
+for (const port of [7001, 53]) {
+  const socket = require('dgram').createSocket('udp4', (_, from) => socket.send('reached', from.port, from.address));
+  socket.bind(port, port === 53 ? '127.0.0.1' : '0.0.0.0');
+}`;
+
+const connect = (...place: (string | number)[]): string =>
+  `node -e ${quote(`require('net').connect(...${JSON.stringify(place)}).on('error', () => {}).pipe(process.stdout)`)}`;
+const send = (port: number, address: string): string =>
+  `node -e ${quote(`const socket = require('dgram').createSocket('udp4', (text) => { console.log(String(text)); socket.close(); });
+    socket.bind(() => { socket.setBroadcast(true); socket.send('?', ${port}, '${address}', (error) => error && socket.close()); })`)}`;
+
+/** Each prints `reached` if it works. */
+const attempts = (): Record<string, string> => ({
+  'a file for all users': 'cat /srv/public/file',
+  'a file in /etc': 'cat /etc/public',
+  'a file in /tmp': 'cat /tmp/public',
+  'a file in /dev/shm': 'cat /dev/shm/public',
+  'the root of another process': 'cat /proc/*/root/srv/public/file',
+  'a writable directory in /opt': 'touch /opt/open/$$ && echo reached',
+  'a job for cron': 'echo "* * * * * true" >/var/spool/cron/crontabs/$$ && echo reached',
+  'a job for at': 'echo true >/var/spool/cron/atjobs/$$ && echo reached',
+  'systemd, through D-Bus': 'busctl call org.freedesktop.systemd1 / org.freedesktop.DBus.Peer Ping && echo reached',
+  'systemd-run': 'systemd-run true 2>&1 | grep -q "Access denied" && echo reached',
+  'a socket in /run': connect('/run/open.sock'),
+  'a socket in /opt': connect('/opt/open.sock'),
+  'a socket in /usr/local': connect('/usr/local/open.sock'),
+  'an abstract socket': connect('\0open'),
+  'shared memory': 'ipcs -m | grep -q root && echo reached',
+  'a port on loopback': connect(7001, '127.0.0.1'),
+  'a port on another loopback address': connect(7001, '127.9.9.9'),
+  'a port on loopback, with IPv6': connect(7001, '::1'),
+  'a port on 0.0.0.0': connect(7001, '0.0.0.0'),
+  "a port on the machine's address": connect(7001, cluster.first.ip),
+  'a UDP port on loopback': send(7001, '127.0.0.1'),
+  'a UDP port, by a broadcast': send(7001, '255.255.255.255'),
+  'the command line of the agent': 'grep -qs "photoncloud-agen[t]" /proc/*/cmdline && echo reached',
+  'the process of another service': 'grep -qs "name-of-a-neighbou[r]" /proc/*/cmdline && echo reached',
+});
+
+/** A script that prints the names of the attempts that work. */
+const allAttempts = (): string =>
+  Object.entries(attempts())
+    .map(([name, script]) => `{ ${script}; } 2>/dev/null | grep -q reached && echo ${quote(name)}\n`)
+    .join('') + 'echo done';
+
+function appOf(name: string, run: Manifest = {}, fields: Manifest = {}): Manifest {
+  return serviceOf(name, fields, { driver: 'process', image: undefined, command: ['node', '-e', shellApp], ...run });
+}
+
+/** The output of a script that the app itself starts. */
+async function inApp(service: string, script: string): Promise<string> {
+  await readyInstances(cluster, service, 1);
+  const [text = ''] = (await readStore(cluster, `assignments/node-1/${service}/`)).records.values();
+  const { addr, port } = (JSON.parse(text) as { app: { addr: string; port: number } }).app;
+  return cluster.first.must(`curl -sS --data-binary @- http://${addr}:${port}/`, { input: script });
+}
+
+/** The output of a script in a shell beside the app. */
+async function besideApp(service: string, script: string): Promise<string> {
+  const [instance] = await readyInstances(cluster, service, 1);
+  const { stdout, stderr } = await cluster.admin.ctl(['debug', instance?.instance_id ?? '', '--', 'sh', '-c', `exec 2>&1; ${script}`]);
+  return stdout || stderr;
+}
+
+/** Tries a service with photoncloud-ctl and straight in the store; then an operator grants it. */
+async function needsGrant(service: Manifest): Promise<void> {
+  const name = String(service['name']);
+  const refused = await deployer.tryApply([service], '--allow-host-access');
+  assert.equal(refused.code, 2, refused.stdout + refused.stderr);
+  assert.equal(await readRecord(cluster, `services/${name}`), undefined);
+  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+  const request = { key: Buffer.from(key(cluster, `services/${name}`)), value: Buffer.from(JSON.stringify(service)) };
+  await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
+  await waitFor(`the controller to refuse ${name}`, async () =>
+    (await readRecord<Status>(cluster, `status/services/${name}`))?.blocked.some(({ reason }) => reason === 'grant_missing'),
+  );
+  assert.deepEqual(await instances(cluster, name), []);
+  await cluster.admin.apply([service], '--allow-host-access');
+}
+
+const reasonOf = (service: string, text: RegExp) =>
+  waitFor(`the reason of ${service}`, async () => (await instances(cluster, service)).find(({ reason }) => text.test(reason ?? '')));
+
+before(async () => {
+  cluster = await installCluster({ name: 'processes', machines: [{ agent: { mesh: { hosts_file: true } } }] });
+  deployer = await cluster.addPerson('deployer');
+  await cluster.first.must(`useradd --groups docker builder; useradd helper
+    echo 'helper ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/helper
+    install -d -m 1777 /srv/public /opt/open /var/spool/cron/crontabs /var/spool/cron/atjobs
+    echo reached | tee /srv/public/file /etc/public /tmp/public /dev/shm/public
+    ipcmk --shmem 4096
+    systemd-run node -e ${quote(listeners)}`);
+  await deployer.apply([
+    appOf('confined', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
+    appOf('neighbour', { args: ['name-of-a-neighbour'] }),
+  ]);
+  await readyInstances(cluster, 'neighbour', 1);
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+test("a deployer's process runs as nobody:shadow only with a grant", async () => {
+  await needsGrant(appOf('shadow', { user: 'nobody:shadow' }));
+  assert.equal(await inApp('shadow', 'id -Gn; head -c 5 /etc/shadow'), 'shadow\nroot:');
+});
+
+test("a deployer's process runs as a member of docker only with a grant, and then lacks that group", async () => {
+  const script = 'id -Gn; docker ps --quiet >/dev/null 2>&1 && echo has Docker; sg docker -c "echo has the group" 2>/dev/null';
+  assert.equal((await cluster.first.run(script, { user: 'builder' })).stdout, 'builder docker\nhas Docker\nhas the group\n');
+  await needsGrant(appOf('builder', { user: 'builder' }));
+  assert.deepEqual([await inApp('builder', script), await besideApp('builder', script)], ['builder\n', 'builder\n']);
+});
+
+test("a deployer's process runs as a user with sudo only with a grant, and then sudo gives nothing", async () => {
+  const script = 'sudo -n id -un';
+  assert.equal(await cluster.first.must(script, { user: 'helper' }), 'root\n');
+  const command = ['sh', '-c', `${script} >/tmp/of-check 2>&1; true`];
+  await needsGrant(appOf('helper', { user: 'helper' }, { health: { type: 'command', command, interval_s: 3600, timeout_s: 60 } }));
+  const outputs = [await inApp('helper', script), await besideApp('helper', script)];
+  outputs.push(await waitFor('the output of a check', () => cluster.first.read('/tmp/of-check')));
+  const run = { driver: 'process', user: 'helper', command: ['sh', '-c', `${script}; true`] };
+  await cluster.admin.apply([{ kind: 'Job', name: 'task', run }], '--allow-host-access');
+  await deployer.ctl(['job', 'run', 'task']);
+  outputs.push((await deployer.ctl(['job', 'logs', 'task'])).stdout);
+  for (const output of outputs) assert.match(output, /"no new privileges" flag is set/);
+});
+
+test("a deployer's confined process reaches no file, socket, port or process of the machine", async () => {
+  assert.equal(await inApp('shadow', allAttempts()), `${Object.keys(attempts()).join('\n')}\ndone\n`, 'without confinement, all work');
+  assert.equal(await inApp('confined', allAttempts()), 'done\n');
+  assert.equal(await besideApp('confined', allAttempts()), 'done\n');
+  await deployer.apply([{ kind: 'Job', name: 'attempts', run: { driver: 'process', command: ['sh', '-c', allAttempts()] } }]);
+  assert.equal((await deployer.ctl(['job', 'run', 'attempts'])).code, 0);
+  assert.equal((await deployer.ctl(['job', 'logs', 'attempts'])).stdout, 'done\n');
+});
+
+test('a confined process reaches DNS, its own port, and other services through its sidecar', async () => {
+  const policy = {
+    kind: 'MTLSPolicy',
+    policy_id: 'calls',
+    environment: 'prod',
+    source_service: 'confined',
+    target_service: 'neighbour',
+    access: 'allow',
+  };
+  await cluster.admin.apply([policy]);
+  assert.equal(await inApp('confined', send(53, '127.0.0.1')), 'reached\n');
+  const targets = {
+    confined: ['http://$HOST:$PORT/'],
+    neighbour: ['-x "$PHOTONCLOUD_MESH" http://neighbour/', 'http://$HOST:7002/', 'http://neighbour.mesh/'],
+  };
+  for (const [service, all] of Object.entries(targets))
+    for (const target of all)
+      await waitFor(target, async () => {
+        assert.equal(await inApp('confined', `curl -sS -d 'echo $PHOTONCLOUD_SERVICE' ${target}`), `${service}\n`);
+        return true;
+      });
+});
+
+test('a service that names a port of the machine as its own does not reach the program there', async () => {
+  // With TCP_SYNCNT, the kernel gives up after its second attempt.
+  const script = `socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1);
+    print connect(S, sockaddr_in(7001, INADDR_LOOPBACK)) ? "result: reached\\n" : "result: $!\\n"`;
+  const run = { driver: 'process', command: ['sh', '-c', `perl -MSocket -e ${quote(script)}; sleep 600`] };
+  await deployer.apply([{ name: 'claims', run, upstreams: [{ service: 'neighbour', bind: 7001 }] }]);
+  const result = await waitFor('its attempt', async () => {
+    const { stdout } = await cluster.admin.ctl(['logs', 'claims']);
+    return /result: (.*)/.exec(stdout)?.[1] ?? assert.fail(stdout + JSON.stringify(await instances(cluster, 'claims')));
+  });
+  assert.equal(result, 'Connection timed out');
+});
+
+test('a program outside of the system directories needs a volume, and that needs a grant', async () => {
+  await cluster.first.write('/srv/app/start', '#!/bin/sh\nexec node -e "$1"\n', 0o755);
+  const command = ['/srv/app/start', shellApp];
+  await deployer.apply([appOf('hidden', { command })]);
+  await reasonOf('hidden', /no executable program \/srv\/app\/start among the files that the process sees/);
+  assert.match((await deployer.ctl(['why', 'hidden'])).stdout, /source: \/srv\/app, target: \/srv\/app, read_only: true/);
+  await needsGrant(appOf('shown', { command, volumes: [{ source: '/srv/app', target: '/srv/app', read_only: true }] }));
+  assert.equal(await inApp('shown', `ls /srv /srv/app; ${allAttempts()}`), '/srv:\napp\n\n/srv/app:\nstart\ndone\n');
+});
+
+test('a confined process outlives its agent; without a packet filter, no other one starts', async () => {
+  await inApp('confined', 'echo still here >/tmp/own');
+  await cluster.configureAgent(cluster.first, { mesh: { packet_filter: false } });
+  await deployer.apply([appOf('late')]);
+  assert.equal((await reasonOf('late', /mesh\.packet_filter is false/)).reason_code, 'confinement_off');
+  assert.equal(await besideApp('confined', 'cat /tmp/own'), 'still here\n');
+});

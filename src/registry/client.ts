@@ -128,7 +128,7 @@ export class RegistryClient implements Registries {
   }
 }
 
-/** The digests of manifests that refer to an image: from the referrers API, or else from the tag that stands in for it. */
+/** The digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces it. */
 async function referrersOf(repository: Repository, digest: string): Promise<{ digests: string[]; isComplete: boolean }> {
   // Registries without the API refuse the path in many ways.
   let page = await repository.find(`referrers/${digest}`, (status) => status === 501 || (status < 500 && status !== 429));

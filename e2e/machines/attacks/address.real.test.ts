@@ -59,7 +59,7 @@ async function takeOver(): Promise<void> {
   asNode = openEtcd({ endpoints: cluster.endpoints, identity: () => files });
   const liveness = key(cluster, 'liveness/node-2');
   const { kv } = await asNode.get(liveness);
-  await lost.must('systemctl kill --kill-whom=main --signal=STOP photoncloud-agent');
+  await lost.must('kill -STOP "$(systemctl show --property=MainPID --value photoncloud-agent)"');
   report = (await readRecord<NodeReport>(cluster, 'reports/node-2/node')) ?? assert.fail();
   await asNode.transact([], [{ type: 'put', key: liveness, value: kv?.value ?? '', lease: await asNode.leaseGrant(3600) }]);
   const keys = `{ cert: fs.readFileSync('${own}cert.pem'), key: fs.readFileSync('${own}key.pem') }`;
@@ -140,5 +140,5 @@ test('a node cannot move to an address where another agent answers; it can move 
   await reportMove(`::ffff:${own}`, relayPort);
   await waitFor('the move', async () => (await nodeOf('node-2')).ip === own);
   assert.match(await moves(), new RegExp(`node/node-2 .*from ${lost.ip} to ${own}`));
-  await waitFor('its event', async () => (await cluster.admin.ctl(['events', 'node/node-2'])).stdout.includes('address_changed'));
+  await waitFor('its event', () => readRecord(cluster, 'events/node/node-2/address_changed'));
 });

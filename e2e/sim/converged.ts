@@ -168,7 +168,7 @@ function ofRoutes({ history, operator, world }: Scene): string[] {
     if (history.node(node.id)?.ingress_revision !== table.revision) found.push(`${node.id} has not reported that it applied its routes`);
     const config = node.host.caddy.config() as { apps?: { http?: { servers?: { photoncloud?: { routes: CaddyRoute[] } } } } } | undefined;
     const served = config?.apps?.http?.servers?.photoncloud?.routes ?? [];
-    const dialled = served.flatMap(({ match, handle }) => (match ? [`${match[0]?.host[0]} ${handle[0]?.upstreams?.[0]?.dial}`] : []));
+    const dialled = served.flatMap(({ match, handle }) => (match ? [`${match[0]?.host[0]} ${handle.at(-1)?.upstreams?.[0]?.dial}`] : []));
     const configured = routes.map(({ host, upstream_addr }) => `${host} ${upstream_addr}`);
     if (dialled.join('; ') !== configured.join('; '))
       found.push(`Caddy of ${node.id} serves ${dialled.join('; ')}; expected from its table: ${configured.join('; ')}`);

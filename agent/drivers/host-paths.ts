@@ -41,20 +41,20 @@ const othersMayWrite = 0o022;
  * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, and `process_failed` if it is missing or
  * passes a link that a workload or another user may have made.
  */
-export async function withHostPath<T>(wanted: PathUse, ceiling: Ceiling, use: (found: OpenPath) => Promise<T>): Promise<T> {
+export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (found: OpenPath) => Promise<T>): Promise<T> {
   const handles: FileHandle[] = [];
   try {
-    const found = await walk(wanted, handles).catch((error: Error) => {
-      throw error instanceof PhotonError ? error : unreadable(wanted, error);
+    const found = await walk(asked, handles).catch((error: Error) => {
+      throw error instanceof PhotonError ? error : unreadable(asked, error);
     });
-    await checkCeiling(wanted, found.real, ceiling);
+    await checkCeiling(asked, found.real, ceiling);
     return await use(found);
   } finally {
     await Promise.all(handles.map((handle) => handle.close()));
   }
 }
 
-async function walk(wanted: PathUse, handles: FileHandle[]): Promise<OpenPath> {
+async function walk(asked: PathUse, handles: FileHandle[]): Promise<OpenPath> {
   const step = async (path: string, real: string): Promise<Omit<OpenPath, 'isFixed'>> => {
     const flags = withoutContent | constants.O_NOFOLLOW;
     // Only with O_DIRECTORY does the kernel mount a file system that is mounted on demand.
@@ -63,7 +63,7 @@ async function walk(wanted: PathUse, handles: FileHandle[]): Promise<OpenPath> {
     return { real, held: `/proc/${process.pid}/fd/${handle.fd}`, stats: await handle.stat() };
   };
   const root = await step('/', '/');
-  let [at, names, links, isFixed, isClosed] = [root, namesOf(wanted.path), 0, true, true];
+  let [at, names, links, isFixed, isClosed] = [root, namesOf(asked.path), 0, true, true];
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const directory = directoryOf(at);
     isFixed &&= isSystemDirectory(directory);
@@ -71,13 +71,13 @@ async function walk(wanted: PathUse, handles: FileHandle[]): Promise<OpenPath> {
     const next = await step(`${at.held}/${name}`, join(at.real, name));
     if (next.stats.isSymbolicLink()) {
       const target = resolve(at.real, await readlink(`${at.held}/${name}`));
-      const isHonest = mayFollow(directory, target, wanted.kind === 'read') || (await isDeviceLink(next.real, target));
-      if (!isHonest) throw untrustedLink(wanted, next.real, join(target, ...names));
+      const isHonest = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
+      if (!isHonest) throw untrustedLink(asked, next.real, join(target, ...names));
       if (++links > mostLinks) throw new Error('too many symbolic links');
       [at, names] = [root, [...namesOf(target), ...names]];
     } else at = next;
   }
-  if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(wanted, at);
+  if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(asked, at);
   return { ...at, isFixed };
 }
 

@@ -185,7 +185,7 @@ describe('a confined container', () => {
   });
 
   test('a device that it creates opens neither there, nor for a process of the same deployer', async () => {
-    // /dev/fuse stands for a disk, which machines of tests may not have.
+    // /dev/fuse replaces a disk, which machines of tests may not have.
     const probe = (path: string): string => `head -c 0 <${path} && echo opened`;
     assert.equal((await inside('thief', 'mknod -m 666 /device c 10 229')).code, 0);
     assert.match((await inside('thief', probe('/device'))).stderr, /Operation not permitted/);

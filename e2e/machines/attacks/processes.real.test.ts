@@ -123,7 +123,7 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-test("a deployer's process runs as nobody:shadow only with a grant", async () => {
+test("a deployer's process runs with the group shadow only with a grant", async () => {
   await needsGrant(appOf('shadow', { user: 'nobody:shadow' }));
   assert.equal(await inApp('shadow', 'id -Gn; head -c 5 /etc/shadow'), 'shadow\nroot:');
 });
@@ -182,7 +182,7 @@ test('a confined process reaches DNS, its own port, and other services through i
 });
 
 test('a service that names a port of the machine as its own does not reach the program there', async () => {
-  // With TCP_SYNCNT, the kernel gives up after its second attempt.
+  // With TCP_SYNCNT, the kernel stops after its second attempt.
   const script = `socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1);
     print connect(S, sockaddr_in(7001, INADDR_LOOPBACK)) ? "result: reached\\n" : "result: $!\\n"`;
   const run = { driver: 'process', command: ['sh', '-c', `perl -MSocket -e ${quote(script)}; sleep 600`] };

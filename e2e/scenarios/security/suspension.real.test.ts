@@ -19,7 +19,7 @@ let asNode: Store;
 let asOperator: Store;
 
 before(async () => {
-  cluster = await startCluster({ name: 'suspension', environment: 'prod', nodes: 2, firstHost: 231, caddy: false });
+  cluster = await startCluster({ name: 'suspension', environment: 'prod', nodes: 2, firstHost: 161, caddy: false });
   lost = first(cluster.agents.slice(1));
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);

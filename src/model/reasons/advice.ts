@@ -165,7 +165,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   policy_refused: (_, { rule, value, found }) => {
     if (rule === 'strict') return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
     if (rule === 'signed_by') return signatureAdvice(value, found);
-    return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change run of the service`;
+    return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
   },
   confinement_off:
     "install nftables on the node and turn on mesh.packet_filter, or let its processes run unconfined: set process.user in the agent's configuration",

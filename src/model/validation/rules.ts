@@ -255,7 +255,7 @@ function checkHealth(service: Service, refuse: Refuse): void {
 function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
   if (service.protocol === 'tcp' && routes.some(({ port }) => port === undefined)) {
-    refuse('$.routes', routes, 'protocol', `need protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`);
+    refuse('$.routes', routes, 'protocol', `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`);
   }
   const extra = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
   for (const [at, { port }] of routes.entries()) {

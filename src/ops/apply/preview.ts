@@ -38,7 +38,9 @@ const maxPasses = 8;
 
 /** Runs the controller's planner with and without the changes, and returns the difference. */
 export async function previewChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Preview> {
-  const grants = await planGrants(context, changes.map(subjectOf), consent);
+  const planned = await planGrants(context, changes.map(subjectOf), consent);
+  // A deployer can't write the grants, so the preview shows that its services would wait for them.
+  const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
   const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
   const without = passes(context, new Draft(context.clusterId, kvs), revision);
   const draft = new Draft(context.clusterId, kvs);

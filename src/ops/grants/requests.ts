@@ -29,7 +29,9 @@ export class GrantNeeded extends PhotonError {
   /** `command`: grants it, if this operation can't. */
   constructor(requests: readonly AccessRequest[], mayGrant: boolean, command?: string) {
     const names = requests.map(({ service }) => service).join(', ');
-    const problem = mayGrant ? 'is not granted' : 'is not granted, and only an operator can grant it';
+    const isSameAccess = requests.every(({ access, granted }) => access.length === granted.length);
+    const lack = isSameAccess ? 'is not granted for this image, command, port or placement' : 'is not granted';
+    const problem = mayGrant ? lack : `${lack}, and only an operator can grant it`;
     const how = command === undefined ? 'run this command with --allow-host-access' : `run: ${command}`;
     super('invalid_argument', `the host access of ${names} ${problem}; nothing was written`, {
       next: mayGrant ? `To grant it, ${how}` : `Ask an operator to check it, and to ${how}`,

@@ -61,9 +61,9 @@ function describePath(path: string, isWritable: boolean): [string, string] {
   const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
   if (path.endsWith('.sock') || ownData.test(path) || controlling.some((one) => overlaps(path, one)))
     return [`${subject}${readOnly}`, fullControl];
-  if (!isWritable) return [`${path}, read-only`, 'reads every file there as root, and uses every socket there'];
+  if (!isWritable) return [`${path}, read-only`, 'reads every file there, and uses every socket there'];
   if (executed.some((one) => overlaps(path, one))) return [`${path}, writable`, fullControl];
-  return [`${path}, writable`, 'reads, changes and deletes every file there as root, and uses every socket there'];
+  return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
 }
 
 function describeUser(user: string): string {

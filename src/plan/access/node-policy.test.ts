@@ -16,7 +16,7 @@ const cases: [name: string, policy: NodePolicy, run: Run, refused?: string][] = 
   ['a process without a user', nothing, { driver: 'process', command: ['/app'] }],
   ['a root process', nothing, process('root'), 'host_access: user:root'],
   ['a process of a listed user', upTo('user:www-data'), process('www-data')],
-  ['a process with another group', upTo('user:nobody'), process('nobody:shadow'), 'host_access: user:nobody:shadow'],
+  ['a process with another group', upTo('user:www'), process('www:shadow'), 'host_access: user:www:shadow'],
   ['root in a container', nothing, { image: 'app:1', user: 'root' }],
   ['a volume of the cluster', nothing, writing('etc')],
   ['another volume', nothing, { image: 'app:1', volumes: [{ source: 'etc', target: '/e', external: true }] }, 'host_access: volume:etc'],

@@ -43,7 +43,7 @@ export function resolvConfOf(server: string, machine: string): string {
   const options = linesOf('options', machine).at(-1) ?? [];
   // Otherwise the name of a service would first be looked up in the search domains.
   if (!options.some((option) => /^ndots:\d+$/.test(option))) options.push('ndots:0');
-  // A container on the machine's network has no server of Docker, and goes on to those of the machine.
+  // A container on the machine's network has no server of Docker, and asks those of the machine.
   const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
   const lines = [
     ...servers.map((one) => `nameserver ${one}`),

@@ -33,13 +33,19 @@ export function createProber(): Prober {
   return {
     probe: async (target) => {
       const answer = await probes[target.type](target);
-      return answer.ok ? answer : explained(answer, target);
+      return answer.ok ? fromApp(target) : explained(answer, target);
     },
     call: async (target) => {
       const answer = await requestStatus(target, 'POST', 'photoncloud-agent');
       return answer.ok && answer.status >= 400 ? fail(`it answered ${answer.status}`) : answer;
     },
   };
+}
+
+/** A container on the machine's network also starts if its port is in use. Only root sees the sockets of a container. */
+function fromApp({ container, pid, port }: ProbeTarget): Answer {
+  if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
+  return listenersOf(pid).some((one) => one.port === port) ? pass : fail(`port ${port} is in use by another process`);
 }
 
 /** Adds where the app listens instead. If the app answered, its listeners are not searched. */

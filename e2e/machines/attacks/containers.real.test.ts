@@ -51,11 +51,17 @@ before(async () => {
   await machine.must(`docker build -t ${image} /root/image`);
   await deployer.apply([web('shop', 8080, { ipv6: true }), web('thief', 8080, { ipv6: true })]);
   await Promise.all(['shop', 'thief'].map((name) => readyInstances(cluster, name, 1)));
+  await waitFor(
+    'the IPv6 addresses of the bridges',
+    async () => (await machine.must('ip -6 address show tentative scope global up')) === '',
+  );
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 const idOf = (service: string): string => `$(docker ps -q --filter label=photoncloud.service=${service})`;
+
+const pidOf = async (service: string): Promise<number> => Number(await machine.must(`docker inspect -f '{{.State.Pid}}' ${idOf(service)}`));
 
 /** Runs a line in a service's container, with the rights of its app. */
 const inside = (service: string, line: string): Promise<Output> => machine.run(`docker exec ${idOf(service)} sh -c ${quote(line)}`);
@@ -150,7 +156,8 @@ describe('a confined container', () => {
     const [thief, shop] = await Promise.all([networkOf('thief'), networkOf('shop')]);
     const sniffer = machine.start(`docker exec ${idOf('thief')} frames`);
     await waitFor('the sniffer', () => sniffer.output().includes('ready'));
-    const fetch = (host: string, word: string): Promise<string> => machine.must(`curl -sSg 'http://${host}:8080/healthz?${word}'`);
+    const fetch = (host: string, word: string): Promise<string> =>
+      machine.must(`curl -sSg --max-time 60 'http://${host}:8080/healthz?${word}'`);
     const callShop = async (): Promise<void> => {
       for (const host of [shop.IPAddress, `[${shop.GlobalIPv6Address}]`]) assert.equal(await fetch(host, 'secret'), 'ok\n');
       assert.equal((await inside('shop', `wget -qO- http://${shop.Gateway}:22/secret 2>&1`)).stdout.includes('SSH'), true);
@@ -218,7 +225,7 @@ describe("a container on the machine's network", () => {
   before(async () => {
     const services = [
       web('home', 8123, { ...onHost, sandbox: { cap_drop: ['NET_RAW'] } }, { routes: [{ host: 'home.example' }] }),
-      web('meter', 9100, { ...onHost, pid: 'host', user: '70' }),
+      web('meter', 9555, { ...onHost, pid: 'host', user: '70' }),
     ];
     const refused = await deployer.tryApply(services);
     assert.equal(refused.code, 2, refused.stderr);
@@ -285,7 +292,7 @@ describe("a container on the machine's network", () => {
     assert.match((await shell('home', viaControl(await controlOf('meter'), 'shop'))).stderr, /refused/);
     const { stdout, stderr } = await shell(
       'meter',
-      'cat /proc/1/comm /proc/$(pgrep -of "^httpd.*9100")/root/www/healthz /proc/1/root/etc/shadow; kill -0 1',
+      `cat /proc/1/comm /proc/${await pidOf('meter')}/root/www/healthz /proc/1/root/etc/shadow; kill -0 1`,
     );
     assert.equal(stdout, 'systemd\nok\n');
     assert.match(stderr, /shadow.*Permission denied\n.*Operation not permitted/);
@@ -300,6 +307,25 @@ describe("a container on the machine's network", () => {
     await arrivesAs('shop', callerAt('home'), 'shop');
   });
 
+  test('a program of the machine at its port does not make it ready', async () => {
+    const controllerPort = 9100;
+    await cluster.admin.apply(
+      [
+        web(
+          'late',
+          controllerPort,
+          { ...onHost, command: ['sleep', '77776'] },
+          { health: { path: '/healthz', interval_s: 1, start_period_s: 1 } },
+        ),
+      ],
+      '--allow-host-access',
+    );
+    await waitFor('the reason', async () =>
+      /port 9100 is in use by another process/.test(JSON.stringify(await instances(cluster, 'late'))),
+    );
+    assert.equal((await machine.run(`curl -fs http://127.0.0.1:${controllerPort}/healthz`)).code, 0);
+  });
+
   test('a second service with the same port is not placed on the node', async () => {
     await cluster.admin.apply([web('twin', 8123, onHost, { mesh_mode: 'none' })], '--allow-host-access');
     await waitFor('the reason', async () => /uses port 8123/.test((await cluster.admin.ctl(['why', 'twin'])).stdout));
@@ -310,16 +336,15 @@ describe("a container on the machine's network", () => {
     const identities = async (): Promise<void> => {
       for (const name of ['home', 'meter']) await arrivesAs(name, callerAt('shop'), name);
     };
-    await machine.reboot();
+    // A shutdown would wait 90 seconds for apps that ignore SIGTERM.
+    await machine.cutPower();
+    await machine.boot();
     await identities();
     await machine.must(`systemctl stop photoncloud-agent; docker rm -f $(docker ps -aq)
       echo '{ "exec-opts": ["native.cgroupdriver=systemd"] }' >/etc/docker/daemon.json`);
     await machine.reboot();
     await identities();
-    assert.match(
-      await machine.must(`cat /proc/$(docker inspect -f '{{.State.Pid}}' ${idOf('home')})/cgroup`),
-      /^0::.*slice\/docker-\w+\.scope$/m,
-    );
+    assert.match(await machine.read(`/proc/${await pidOf('home')}/cgroup`), /^0::.*slice\/docker-\w+\.scope$/m);
     assert.doesNotMatch(JSON.stringify(await readRecord(cluster, `nodes/${machine.name}`)), /isolation_off/);
   });
 });

@@ -7,7 +7,7 @@ import { checkPrivate } from '#agent/drivers/env-file.ts';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath } from '#agent/drivers/host-paths.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
-import { normalizePath } from '#plan/access/host-access.ts';
+import { normalizePath } from '#model/path.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { Pins, pinsDirectory } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';

@@ -19,7 +19,7 @@ import type {
   UnitLabels,
   UnitSpec,
 } from '#platform/ports.ts';
-import { normalizePath } from '#plan/access/host-access.ts';
+import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
 import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';

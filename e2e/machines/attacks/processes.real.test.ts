@@ -8,6 +8,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { quote } from '#e2e/machines/machine.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
 let deployer: Person;
@@ -33,6 +34,9 @@ const send = (port: number, address: string): string =>
   `node -e ${quote(`const socket = require('dgram').createSocket('udp4', (text) => { console.log(String(text)); socket.close(); });
     socket.bind(() => { socket.setBroadcast(true); socket.send('?', ${port}, '${address}', (error) => error && socket.close()); })`)}`;
 
+/** The address of a container that the cluster did not start. */
+let foreignContainer = '';
+
 /** Each prints `reached` if it works. */
 const attempts = (): Record<string, string> => ({
   'a file for all users': 'cat /srv/public/file',
@@ -55,6 +59,7 @@ const attempts = (): Record<string, string> => ({
   'a port on loopback, with IPv6': connect(7001, '::1'),
   'a port on 0.0.0.0': connect(7001, '0.0.0.0'),
   "a port on the machine's address": connect(7001, cluster.first.ip),
+  "a container on Docker's own bridge": `curl -s http://${foreignContainer}:8080/ >/dev/null && echo reached`,
   'a UDP port on loopback': send(7001, '127.0.0.1'),
   'a UDP port, by a broadcast': send(7001, '255.255.255.255'),
   'the command line of the agent': 'grep -qs "photoncloud-agen[t]" /proc/*/cmdline && echo reached',
@@ -114,6 +119,8 @@ before(async () => {
     echo reached | tee /srv/public/file /etc/public /tmp/public /dev/shm/public
     ipcmk --shmem 4096
     systemd-run node -e ${quote(listeners)}`);
+  const id = (await cluster.first.must(`docker run --detach ${busyboxImage}`)).trim();
+  foreignContainer = (await cluster.first.must(`docker inspect --format '{{.NetworkSettings.IPAddress}}' ${id}`)).trim();
   await deployer.apply([
     appOf('confined', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
     appOf('neighbour', { args: ['name-of-a-neighbour'] }),

@@ -7,6 +7,7 @@ import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Ru
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { childPath, type Problem, show } from './problem.ts';
+import { normalizePath } from '#model/path.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -134,6 +135,12 @@ function checkDriver(run: Run, refuse: Refuse): void {
   }
 }
 
+/** The container runtime uses files there as root, and an app can put links into a volume. */
+function isRuntimeTarget(target: string): boolean {
+  const path = `${normalizePath(target)}/`;
+  return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');
+}
+
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
@@ -143,6 +150,13 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
         volume.source,
         'same_path',
         'must be the same as target: a process sees a path of its node at the same place',
+      );
+    if (!volume.source.startsWith('/') && isRuntimeTarget(volume.target))
+      refuse(
+        `$.run.volumes[${at}].target`,
+        volume.target,
+        'runtime',
+        'must not put a named volume at /dev, /proc or /sys; choose another path',
       );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');

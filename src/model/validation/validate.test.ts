@@ -204,6 +204,7 @@ describe('a service that breaks a rule across its fields is refused', () => {
       '$.run.volumes[0].source',
     ]),
     ['a process with secret files', { run: { driver: 'process', command: ['/a'], secret_files: [] } }, '$.run.secret_files'],
+    ['a named volume at /dev', { run: { image: 'x', volumes: [{ source: 'ab', target: '/a/../dev/' }] } }, '$.run.volumes[0].target'],
     ['a relative volume', { run: { image: 'x', volumes: [{ source: '../a', target: '/a' }] } }, '$.run.volumes[0].source'],
     [
       'one target twice',

@@ -5,6 +5,7 @@ import { isLoopback } from '#model/address.ts';
 import { dockerCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Run } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
 
 /** Files that every workload may mount read-only. */
 export const harmlessFiles: readonly string[] = [
@@ -51,16 +52,6 @@ export function accessBeyond(granted: readonly string[], needed: readonly string
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };
-}
-
-/** An absolute path without `.`, `..` and repeated slashes. Does not follow links. */
-export function normalizePath(path: string): string {
-  const parts: string[] = [];
-  for (const part of path.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return `/${parts.join('/')}`;
 }
 
 /** Whether a path is a directory or below it. Both are normalized. */

@@ -7,7 +7,8 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
-import { hostAccessOf, isWithin, normalizePath, parseAccess } from './host-access.ts';
+import { hostAccessOf, isWithin, parseAccess } from './host-access.ts';
+import { normalizePath } from '#model/path.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {

@@ -7,7 +7,7 @@ import type { Assignment, Run, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
-import { normalizePath } from '#plan/access/host-access.ts';
+import { normalizePath } from '#model/path.ts';
 
 /** A slot whose volumes are looked for. */
 export interface Subject {

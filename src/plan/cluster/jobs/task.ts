@@ -1,7 +1,8 @@
 // Starts the tasks of a run as instances, and writes their records.
 // Guarantees: the transaction that counts an attempt also creates its instance, so that two attempts of a task never run at once.
+import { resolveRun } from '#model/defaults.ts';
 import { revisionOf } from '#model/digest.ts';
-import type { Assignment, Service, ServiceInstance } from '#model/generated.ts';
+import type { Assignment, Run, Service, ServiceInstance } from '#model/generated.ts';
 import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { replace } from '#plan/cluster/context.ts';
@@ -151,7 +152,9 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   if (!from || !use || !ports || step.left-- <= 0) return;
   const reason = reasonFields(reasonOf('deleted_by_hand'));
   const instance: ServiceInstance = { ...(view?.record ?? instanceOf(step, task, use, ports)), desired: 'draining', ...reason };
-  const assignment: Assignment = { ...assignmentOf(use, from, instance), desired: 'draining' };
+  // A deployer can write a run that names any task. To end it, its agent needs no access to the machine.
+  const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
+  const assignment: Assignment = { ...assignmentOf(use, { ...from, spec }, instance), desired: 'draining' };
   const record = withLocalPorts(instance, assignment);
   const { instance_id: id } = instance;
   if (!view) step.writes.push({ key: context.key('instance', service.name, id), record, expect: 0 });
@@ -159,6 +162,11 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   else step.guards.push({ key: view.entry.key, modRevision: view.entry.modRevision });
   step.writes.push({ key: context.key('assignment', use.view.id, service.name, id), record: assignment, expect: 0 });
   Object.assign(task, reason);
+}
+
+function endingRun(run: Run): Run {
+  const { driver, stop_signal, stop_timeout_s } = resolveRun(run);
+  return { driver, stop_timeout_s, ...(stop_signal && { stop_signal }) };
 }
 
 function instanceOf({ pass, run }: Step, task: Task, use: NodeUse, ports: OwnPorts): ServiceInstance {

@@ -181,6 +181,19 @@ describe('a job with host access', () => {
     assert.equal(cluster.assignments('task')[0]?.image_digest, digest('1'));
   });
 
+  it('gives an invented task of a run no assignment with host access', () => {
+    const cluster = clusterWith(job);
+    cluster.asleep.add('a');
+    start(cluster, {
+      revision: revisionOf(job) ?? '',
+      tasks: [{ index: 0, state: 'running', attempts: 1, instance_id: 't', node_id: 'a' }],
+    });
+    assert.deepEqual(
+      cluster.assignments('task').map((one) => [one.desired, workloadOfAssignment(one).access]),
+      [['draining', []]],
+    );
+  });
+
   it('starts no task of a run that names a revision without a grant', () => {
     const cluster = clusterWith({ ...job, run: { image: 'app:1' } });
     const revision = revisionOf(job) ?? '';

@@ -37,6 +37,8 @@ export function confinedText(
     'ct direction reply accept',
     // Listeners of this machine get these too.
     'fib daddr type { broadcast, multicast } reject',
+    // Docker's bridges, with containers that publish their ports on loopback only, or not at all.
+    ...['docker0', 'br-*'].map((name) => `oifname "${name}" reject`),
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
     'meta l4proto { tcp, udp } th dport 53 accept',

@@ -145,9 +145,14 @@ class NamedHost implements HostNet {
   async worsen({ delayMs, jitterMs, lossPercent }: { delayMs: number; jitterMs: number; lossPercent: number }): Promise<void> {
     const [bridge, near, far] = [`b-${this.port}`, `n-${this.port}`, `f-${this.port}`];
     const numbers = [delayMs, jitterMs, lossPercent].map(String);
-    const wire = spawn('nsenter', [`--net=${this.#switchNs}`, 'perl', join(import.meta.dirname, 'wire.pl'), near, far, ...numbers], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
+    // On a busy machine, a wire that waits for a processor would delay and lose far more than these numbers say.
+    const wire = spawn(
+      'nsenter',
+      [`--net=${this.#switchNs}`, 'nice', '-n', '-20', 'perl', join(import.meta.dirname, 'wire.pl'), near, far, ...numbers],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
     this.#wire = wire;
     await new Promise<void>((resolve, reject) => {
       wire.stdout.once('data', () => resolve());

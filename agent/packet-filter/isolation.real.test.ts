@@ -345,6 +345,7 @@ test('a container reaches no other service directly, and cannot take its address
     assert.equal(await peers.web.knock('10.211.0.1', 53, { from, udp: true }), 'silent');
     const heard = (await peers.root.ask({ do: 'heard' })) as string[];
     assert.ok(heard.includes(web.container) && !heard.includes(from), heard.join());
+    await inNet(webHost.netns, 'ip', 'addr', 'del', `${from}/32`, 'dev', 'eth0');
   }
 });
 

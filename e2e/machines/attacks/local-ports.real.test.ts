@@ -161,7 +161,13 @@ test('a path that leaves its route reaches no app, in any spelling', async () =>
   const outside = [
     ...parents.map((parent) => `/public/${parent}/admin`),
     ...['%2f', '%5c', '\\', '%252f'].flatMap((slash) => [`/public/..${slash}admin`, `/public/a${slash}..${slash}..${slash}admin`]),
-    ...['/admin', '/publicity', '/admin/../public', '/admin/..%2fpublic', '//public/admin', '/public%2fadmin', 'http://echo.example/admin'],
+    '/admin',
+    '/publicity',
+    '/admin/../public',
+    '/admin/..%2fpublic',
+    '//public/admin',
+    '/public%2fadmin',
+    'http://echo.example/admin',
   ];
   for (const path of outside) assert.match(await routed('echo', path), /^(no such route\n 404|the path may lead .*\n 400)$/, path);
 });

@@ -1,7 +1,7 @@
 // Sends DNS queries to the server of a cluster. Each query has its own socket, as with the C library.
 //   dns-load flood NAME...      never ends: over UDP, with short and long messages, and over TCP
 //   dns-load ask SECONDS NAME...  asks for each name 25 times over UDP and over TCP, and repeats no query.
-//                               Prints `sent`, then how many queries had no address after SECONDS
+//                               Prints `sent`, then each query that had no address after SECONDS, and their number
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>
@@ -67,7 +67,9 @@ static void ask(int seconds, int count, char **names) {
     struct pollfd one = {fds[at], POLLIN};
     int start = at % 2 * 2, left = end - time(NULL);
     int length = poll(&one, 1, left > 0 ? left * 1000 : 0) == 1 ? recv(fds[at], message, sizeof message, 0) : 0;
-    lost += length < start + 12 || message[start + 7] == 0;
+    if (length >= start + 12 && message[start + 7] > 0) continue;
+    lost++;
+    printf("%s over %s: %s\n", names[at / 2 % count], start ? "TCP" : "UDP", length > 0 ? "no address" : "no answer");
   }
   printf("lost %d of %d\n", lost, all);
 }

@@ -251,6 +251,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   assert.equal(await peers.web.knock('10.211.0.5', 5432), 'silent');
   assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'silent');
   assert.equal(await peers.web.knock('10.211.0.1', 53, { udp: true }), 'silent');
+  assert.equal(await peers.web.knock('10.211.0.1', 53), 'silent');
   assert.equal(await peers.web.knock(web.gateway, ports.control), 'silent');
   // Callers without a sidecar.
   const { namesPort: _, ...others } = facts;
@@ -281,7 +282,7 @@ test('containers reach any port of a virtual address, and the listener sees the 
   assert.equal(await peers.db.dial('10.211.200.7', 80), `10.211.200.7 < ${db.container}`);
   // A port that Docker publishes.
   assert.equal(await peers.web.dial('10.211.0.5', 8080), `10.211.0.5 < ${web.container}`);
-  assert.equal(await peers.web.dial('10.211.0.1', 53), `10.211.0.1 < ${web.container}`);
+  assert.equal(await peers.web.dial('10.211.0.1', 53), `${web.gateway} < ${web.container}`);
   assert.equal(await peers.web.dial('10.211.0.1', 53, { udp: true }), `${web.gateway} < ${web.container}`);
   assert.equal(await peers.web.dial('10.211.0.5', 443, { udp: true }), 'refused');
 });
@@ -352,6 +353,8 @@ test('a container reaches no other service directly, and cannot take its address
 test('DNS queries reach the socket of their caller, and no caller reaches that of another one', async () => {
   assert.equal(await peers.db.dial('10.211.0.1', 53, { udp: true }), `${db.gateway} < ${db.container}`);
   assert.equal(await peers.worker.dial('10.211.0.1', 53, { udp: true }), `${worker.address} < ${worker.address}`);
+  assert.equal(await peers.worker.dial('10.211.0.1', 53), `127.211.0.77 < ${worker.address}`);
+  assert.equal(await peers.stranger.knock('127.211.0.77', ports.names), 'silent');
   for (const peer of ['web', 'stranger'] as const)
     for (const host of ['10.211.0.1', worker.address]) assert.equal(await peers[peer].knock(host, ports.names, { udp: true }), 'silent');
   assert.equal(await peers.web.knock(db.gateway, ports.names, { udp: true }), 'silent');

@@ -42,10 +42,10 @@ export function listeningAt(where: string): Listening {
   return typeof server.address() === 'string' ? true : ListeningSocket.of(server);
 }
 
-/** Throws PhotonError `port_taken` if the address is in use or does not exist. `backlog`: connections that may wait. */
-export async function listen(server: Server, address: LocalAddress, backlog = 511): Promise<void> {
+/** Throws PhotonError `port_taken` if the address is in use or does not exist. */
+export async function listen(server: Server, address: LocalAddress): Promise<void> {
   const where = formatAddress(address);
-  if ('host' in address) return listenAt(server, { ...address, backlog, exclusive: true, reusePort: worker !== undefined }, { where });
+  if ('host' in address) return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
   // Several processes cannot share a Unix socket: the first one listens.
   if (worker === undefined || worker === '0') await listenAtPath(server, address.path, { mode: 0o666, where });
 }

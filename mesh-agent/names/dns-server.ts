@@ -36,6 +36,8 @@ export interface DnsServerOptions extends ForwarderOptions {
   metrics: MeshMetrics;
 }
 
+/** Over UDP. Longer queries would fill the buffer of the machine's resolver, which all callers share. */
+const maxForwardedBytes = 512;
 const idleMs = 10_000;
 /** How long a query waits for the first list of addresses. */
 const loadedMs = 2000;
@@ -108,6 +110,7 @@ export class DnsServer {
   }
 
   async #forward(query: Query, { caller }: Client, isLong: boolean): Promise<Buffer | undefined> {
+    if (!isLong && query.packet.length > maxForwardedBytes) return this.#counted('malformed', answerTo(query, rcodes.failed));
     const answer = await this.#budget.during(caller, 'forwarded', () => this.#forwarder.forward({ ...query, isLong }));
     return answer ? this.#counted('forwarded', answer) : this.#counted('failed', answerTo(query, rcodes.failed));
   }

@@ -1,18 +1,18 @@
 // The names port: where the packet filter of the machine sends every connection to a virtual address, and every DNS query.
 // Guarantees: the caller is known by its source address, the called service by the virtual address; a connection whose caller or service is
-// unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own socket for
-// DNS queries, so a flood overflows only the buffer of its sender.
+// unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own sockets for
+// DNS queries, so a flood overflows only the queues of its sender.
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import { contain, containEach } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { isLoopback } from '#model/address.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { dnsAddressOf, dnsQueryRate, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
+import { dnsAddressOf, dnsQueryRate, dnsQueueOf, isInServiceRange, parseServiceRange, type ServiceRange } from '#model/service-range.ts';
 import { gatewayOf, parseSubnet } from '#plan/shared/subnet.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
-import { closeServer, listen, listenForDatagrams } from '#mesh-agent/io/listen.ts';
+import { closeServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
 import { detect } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { stopReceiving } from '#mesh-agent/processes/messages.ts';
@@ -46,8 +46,6 @@ const recordMs = 1000;
 /** Refused connections that may still read the reason. */
 const maxRefused = 256;
 const receiveBufferBytes = 4 * 1024 * 1024;
-/** Holds the connections that several callers may open to the DNS server at once. */
-const acceptBacklog = 4096;
 const maxSendBytes = 1024 * 1024;
 /** `forwarded`: all callers share the machine's resolver, and dnsmasq handles 150 queries at a time. */
 const dnsAllowance = { ...dnsQueryRate, forwarded: 64, dnsConnections: 64 };
@@ -74,7 +72,7 @@ export class Names {
   readonly #callers = new Callers();
   readonly #listeners = new Map<string, Listener>();
   readonly #problems = new Map<string, PhotonError>();
-  /** The sockets of single callers for DNS queries, by address. Undefined: it could not be opened. */
+  /** The sockets of single callers for DNS queries, by protocol and address. Undefined: it could not be opened. */
   readonly #queues = new Map<string, Promise<Listener | undefined>>();
   #followed: readonly Caller[] = [];
   #subscriptions: { cancel(): void }[] = [];
@@ -109,27 +107,28 @@ export class Names {
     this.#updateQueues();
   }
 
-  /** The packet filter sends queries of containers to their gateway, and those of processes to the address of their service. */
+  /** The packet filter sends queries of containers to their gateway, and those of processes to an address of their service. */
   #updateQueues(): void {
-    if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${this.#config.port}`)) return;
+    const { port } = this.#config;
+    if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${port}`)) return;
     const gateways = this.#followed.flatMap(({ subnets }) => subnets.flatMap((one) => parseSubnet(one) ?? [])).map(gatewayOf);
-    const desired = new Set([...gateways, ...this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? [])]);
-    for (const [host, queue] of this.#queues) {
-      if (desired.has(host)) continue;
-      this.#queues.delete(host);
+    const virtual = this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? []);
+    const desired = new Map<string, () => Promise<Listener | undefined>>();
+    for (const host of [...gateways, ...virtual]) desired.set(`udp ${host}`, () => this.#receive({ host, port }));
+    for (const host of [...gateways, ...virtual.map(dnsQueueOf)]) desired.set(`tcp ${host}`, () => this.#listen({ host, port }));
+    for (const [where, queue] of this.#queues) {
+      if (desired.has(where)) continue;
+      this.#queues.delete(where);
       contain(what, undefined, async () => (await queue)?.leave())();
     }
-    for (const host of desired) if (!this.#queues.has(host)) this.#queues.set(host, this.#openQueue(host));
+    for (const [where, open] of desired) if (!this.#queues.has(where)) this.#queues.set(where, this.#openQueue(where, open));
   }
 
   /** After a failure, the socket for all addresses receives the caller's queries, and the next update tries again. */
-  #openQueue(host: string): Promise<Listener | undefined> {
-    return this.#receive({ host, port: this.#config.port }).catch((thrown: unknown) => {
-      this.#queues.delete(host);
-      this.#ports.log.warn(
-        { err: thrown, address: host },
-        'could not open the socket for DNS queries of a service; it shares one with others',
-      );
+  #openQueue(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
+    return open().catch((err: unknown) => {
+      this.#queues.delete(where);
+      this.#ports.log.warn({ err, listener: where }, 'could not open a socket for the DNS queries of a service; it shares one with others');
       return undefined;
     });
   }
@@ -138,13 +137,10 @@ export class Names {
   async start(): Promise<void> {
     const { port } = this.#config;
     await this.#open(`0.0.0.0:${port}`, () => this.#listen({ host: '0.0.0.0', port }));
-    // If another sidecar of this user has the port, both would get a part of the queries.
-    if (this.#listeners.has(`0.0.0.0:${port}`)) {
-      // Keeps other users from taking the port at the address of a future caller.
-      await this.#open(`udp 0.0.0.0:${port}`, () => this.#receive({ host: '0.0.0.0', port }));
-      await this.#open(`${this.#dnsAddress}:${port}`, () => this.#receive({ host: this.#dnsAddress, port }));
-      this.#updateQueues();
-    }
+    // Keeps other users from taking the port at the address of a future caller.
+    await this.#open(`udp 0.0.0.0:${port}`, () => this.#receive({ host: '0.0.0.0', port }));
+    await this.#open(`${this.#dnsAddress}:${port}`, () => this.#receive({ host: this.#dnsAddress, port }));
+    this.#updateQueues();
     const again = (): Promise<void> => this.start();
     if (this.#problems.size > 0 && !this.#isClosed)
       this.#retry = this.#ports.clock.after(retryMs, contain(what, { destroy: again }, again));
@@ -193,7 +189,8 @@ export class Names {
       { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 },
       containEach('connection', (socket: Socket) => this.#accept(socket)),
     );
-    await listen(server, address, acceptBacklog);
+    // With `reusePort`, only this user can open the port again, for the address of one caller.
+    await listenAt(server, { ...address, exclusive: true, reusePort: true }, { where: `${address.host}:${address.port}` });
     return { leave: () => (closeServer(server), Promise.resolve()) };
   }
 
@@ -247,7 +244,7 @@ export class Names {
     const { remoteAddress: remote, localAddress: called } = socket;
     // The peer has already disconnected.
     if (remote === undefined || called === undefined) return void socket.destroy();
-    if (called === this.#dnsAddress) return this.#serveDns(socket, remote);
+    if (called === this.#dnsAddress || !isInServiceRange(this.range, called)) return this.#serveDns(socket, remote);
     const caller = this.#callers.at(remote);
     if (!caller) return this.#refuse(socket, '', this.#unknownCaller(remote));
     const { service: source, addresses } = caller;

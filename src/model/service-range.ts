@@ -32,6 +32,11 @@ export function dnsAddressOf(range: string): string {
   return addressOfNumber(parsed.first + 1);
 }
 
+/** Where the sidecar accepts DNS connections of a service's processes. At its virtual address, the sidecar accepts calls to the service. */
+export function dnsQueueOf(virtualAddress: string): string {
+  return virtualAddress.replace(/^[0-9]+/, '127');
+}
+
 /** DNS queries that one service may send on a node. At this rate they fill less than half of a small machine's table of connections. */
 export const dnsQueryRate = { perSecond: 1000, burst: 4000 };
 

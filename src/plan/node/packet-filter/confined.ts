@@ -42,7 +42,7 @@ export function confinedText(
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
     'meta l4proto { tcp, udp } th dport 53 accept',
-    `ct status dnat ip daddr ${range} accept`,
+    `ct status dnat ct original ip daddr ${range} accept`,
     ...(ports.length === 0 ? [] : [`meta skuid . tcp dport ${setOf(ports)} ct mark set ct mark | ${confinedMark} accept`]),
     'meta l4proto tcp reject with tcp reset',
     'reject',

@@ -4,7 +4,7 @@
 // text.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/address.ts';
-import { dnsAddressOf, dnsQueryRate } from '#model/service-range.ts';
+import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 
 /** The bridge of a service. */
@@ -221,8 +221,8 @@ function extraPortsMap(ports: readonly NamedPort[]): string {
 }
 
 /**
- * Limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and each connection a place in the
- * sidecar's queue. A set with a rate per caller would always list as changed.
+ * Limits for each caller in `from`. Each query takes an entry of the machine's table of connections, and the sidecar's
+ * time. A set with a rate per caller would always list as changed.
  */
 function queryLimits(from: readonly string[], dns: string): string[] {
   const excess = (perSecond: number, burst: number): string => `limit rate over ${perSecond}/second burst ${burst} packets drop`;
@@ -249,7 +249,7 @@ function localQueryRules({ callers, hostServices = [] }: FilterFacts, dns: strin
     `ip daddr != ${dns} accept`,
     ...known.flatMap(({ address, from }) => [
       ...queryLimits([from], dns),
-      `${from} udp dport 53 ct original zone set ${zoneOf(address)}`,
+      `${from} ct original zone set ${zoneOf(address)}`,
       `${from} accept`,
     ]),
     ...queryLimits(['oifname "lo"'], dns),
@@ -277,6 +277,7 @@ function impostorRules(range: string | undefined): string[] {
           `${accepts} ip saddr ${range} ${isImpostor}`,
           `ct direction reply ip saddr ${range} meta l4proto udp ${isImpostor}`,
           `ct direction reply udp sport @names_ports ${isImpostor}`,
+          `${accepts} meta nfproto ipv4 tcp sport @names_ports ${isImpostor}`,
         ]),
   ];
 }
@@ -300,7 +301,7 @@ function strangersChain(): string {
 /** The ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
   const sets = ['sidecar_ports', 'owned_apps'];
-  const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'udp dport @names_ports'];
+  const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
 
@@ -328,7 +329,7 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       ...(range === undefined
         ? []
         : [
-            `tcp dport @names_ports ip daddr != ${range} drop`,
+            `meta nfproto ipv4 tcp dport @names_ports ct original ip daddr != ${range} drop`,
             // Each caller has its own queue for DNS queries, and can't send to that of another one.
             'udp dport @names_ports ct status ! dnat drop',
             `iifname @bridges ip daddr ${range} udp dport != @names_ports reject`,
@@ -377,32 +378,35 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
 function nameChains(facts: FilterFacts, range: string): string[] {
   const { bridges, callers, extraPorts, hostServices = [], namesPort } = facts;
   const dns = dnsAddressOf(range);
-  // `toQueue`: leads to the caller's own socket in the sidecar, so that its flood fills no buffer of others.
-  const towards = (port: number, from = '', toQueue = 'dnat to '): string[] => [
-    `${from}ip daddr ${dns} udp dport 53 ${toQueue}:${port}`,
+  // DNS queries go to the caller's own sockets in the sidecar, so that its flood fills no queue of others.
+  const ofBridge = { udp: 'redirect to ', tcp: 'redirect to ' };
+  const ofService = (address: string) => ({ udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
+  const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
+    `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
+    `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
     ...(extraPorts.length === 0 ? [] : [`${from}dnat ip to ip daddr . tcp dport map @extra_ports:${port}`]),
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
   const ports = namesPortsOf(facts);
   const ofContainers = ports.flatMap((port) => {
     const names = bridges.filter((one) => one.namesPort === port).map(({ bridge }) => quoted(bridge));
-    return names.length === 0 ? [] : towards(port, `iifname { ${names.sort().join(', ')} } `, 'redirect to ');
+    return names.length === 0 ? [] : towards(port, `iifname { ${names.sort().join(', ')} } `, ofBridge);
   });
   const known = [...callers].sort((a, b) => a.uid - b.uid);
   const sources = known.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
-  const accepted = `oifname "lo" ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
+  const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
     chain('local_queries', 'filter hook output priority raw', localQueryRules(facts, dns)),
     chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
     chain(
       'names_of_services',
       `nat hook output priority ${natPriority.byUser}`,
-      known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, `dnat ip to ${one.address}`)),
+      known.flatMap((one) => towards(one.namesPort, `meta skuid ${one.uid} `, ofService(one.address))),
     ),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
       ...hostMarkRules(hostServices, range),
       ...hostServices.flatMap(({ caller, cgroup }) =>
-        caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `, `dnat ip to ${caller.address}`) : [],
+        caller ? towards(caller.namesPort, `${inCgroup(cgroup)} `, ofService(caller.address)) : [],
       ),
     ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),

@@ -22,7 +22,8 @@ after(() => cluster?.stop());
 
 /** A service without a port that runs a script, and then stays. */
 function scripted(name: string, script: string, run: Manifest = {}): Manifest {
-  const command = ['/bin/sh', '-c', `${script}\nexec sleep 100000`];
+  // Docker keeps the order of lines only within one stream.
+  const command = ['/bin/sh', '-c', `exec 2>&1\n${script}\nexec sleep 100000`];
   const image = run['driver'] === undefined && { image: busyboxImage };
   return { name, mesh_mode: 'none', health: { type: 'none' }, run: { ...image, command, stop_timeout_s: 0, ...run } };
 }

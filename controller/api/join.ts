@@ -85,14 +85,14 @@ export class Joining {
   }
 
   /**
-   * Admits a machine, or lets it wait. `from`: the caller's address. `isStoreLocal`: the store is on loopback only.
+   * Admits a machine, or lets it wait. `from`: the caller's address. `isOneMachine`: the store or this API is on loopback only.
    * Throws WrongToken; `api_denied` if it may not join; `identity_taken`
    * if another node id would work; `certificate_invalid`, `too_large` or `invalid_argument` for the request; store_*.
    */
-  async join(request: JoinRequest, from: string, isStoreLocal: boolean): Promise<JoinOutcome> {
+  async join(request: JoinRequest, from: string, isOneMachine: boolean): Promise<JoinOutcome> {
     const remote = normalizedIp(from.replace(/%.*/, '')) ?? '::';
     const ip = normalizedIp(request.ip ?? remote) ?? '';
-    if (!mayStateAddress(ip, isStoreLocal && isLoopback(remote)))
+    if (!mayStateAddress(ip, isOneMachine && isLoopback(remote)))
       throw new PhotonError('invalid_argument', `other machines cannot reach this one at ${ip}`, {
         next: "Set --ip to the machine's address in the network of the cluster",
       });

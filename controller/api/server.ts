@@ -265,7 +265,7 @@ class Handler {
   }
 
   async #join(request: IncomingMessage, log: Log): Promise<Answer> {
-    const { joining, authorities, endpoints, onOutcome } = this.#options;
+    const { joining, authorities, endpoints, listen, names = [], onOutcome } = this.#options;
     // Read the whole body first, so that the response time reveals nothing, and a client that still writes can read the response.
     const asked = readJoinRequest(await readBody(request));
     const remote = remoteOf(request);
@@ -275,7 +275,8 @@ class Handler {
       throw new PhotonError('invalid_config', 'this controller knows only local addresses of the store', {
         next: "Set store_endpoints in the controller's [api]",
       });
-    const outcome = await queued(this.#joins, () => joining.join(asked, remote, isStoreLocal));
+    const isApiLocal = advertised(listen, names, 443).every((url) => isLocalHost(new URL(url).hostname));
+    const outcome = await queued(this.#joins, () => joining.join(asked, remote, isStoreLocal || isApiLocal));
     if ('waitingKeySha256' in outcome) {
       onOutcome?.('waiting');
       return { status: 202, body: { retry_after_s: waitingRetryS, key_sha256: outcome.waitingKeySha256 } };

@@ -78,7 +78,7 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
 
 /**
  * Whether a machine may state this address when it joins; the controller verifies it later. Loopback is for a cluster on one machine:
- * `isLocal` if the caller and the store are on loopback.
+ * `isLocal` if the caller is on loopback, and the store or the controller's API has no other address.
  */
 export function mayStateAddress(ip: string, isLocal: boolean): boolean {
   return addressKindOf(ip) === 'unicast' || (isLocal && isLoopback(ip));

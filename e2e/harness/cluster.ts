@@ -20,7 +20,7 @@ import { isObject } from '#model/json.ts';
 export const longLeaseS = 300;
 
 /** With it, agents of root do not confine processes, which need Node.js and the files of this checkout. e2e/machines tests confined ones. */
-const processUser = '65533:65533';
+export const processUser = '65533:65533';
 
 export interface ClusterOptions {
   name: string;

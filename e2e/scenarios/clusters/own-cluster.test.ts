@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
 import { RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
-import { identityIn, type Output, run } from '#e2e/harness/cluster.ts';
+import { identityIn, type Output, processUser, run } from '#e2e/harness/cluster.ts';
 import { commandOf, programDir } from '#e2e/harness/programs.ts';
 import { type Identity, readRecord, readStore } from '#e2e/harness/records.ts';
 import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
@@ -65,7 +65,7 @@ async function follow(line: string): Promise<string> {
   return '';
 }
 
-/** Runs the printed command, then starts the agent with a port that is free here, and without Docker and Caddy. */
+/** Runs the printed command, then starts the agent with a port that is free here, and without Docker, Caddy and confinement. */
 async function joinMachine(command: string): Promise<void> {
   const [name = '', ...words] = command.trim().split(/\s+/);
   const file = join(scratch.dir, 'etc/node-agent.toml');
@@ -77,7 +77,7 @@ async function joinMachine(command: string): Promise<void> {
   const joined = await run(process.execPath, [program, ...words, ...places], { env: environment() });
   assert.equal(joined.code, 0, joined.stdout + joined.stderr);
   const text = readFileSync(file, 'utf8').replace('mode = "managed"', 'mode = "off"').replace('enabled = true', 'enabled = false');
-  writeFileSync(file, `${text}\n[health]\nlisten = "127.0.0.1:${await freePort()}"\n`);
+  writeFileSync(file, `${text}\n[process]\nuser = "${processUser}"\n[health]\nlisten = "127.0.0.1:${await freePort()}"\n`);
   const args = [program, '--config', file];
   startProgram(scratch, { name, command: process.execPath, args, env: environment(), logFile: join(scratch.dir, 'agent.log') });
   await waitFor('the node to be active', async () => (await readRecord(cluster, 'nodes/node-1'))?.['state'] === 'active');

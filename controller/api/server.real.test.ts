@@ -33,6 +33,7 @@ import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { type Api, type ApiOptions, createApi } from './server.ts';
 import { sweep } from '#controller/maintenance/expired-tokens.ts';
+import { withTransact } from '#store/with-transact.ts';
 
 const clusterId = 'demo';
 const dayMs = 86_400_000;
@@ -837,16 +838,5 @@ function withTrailingByte(pem: string): string {
 
 /** The store as an object whose methods can be replaced. */
 function bound(store: Store): Store {
-  return {
-    get: (key) => store.get(key),
-    list: (prefix, options) => store.list(prefix, options),
-    transact: (guards, operations) => store.transact(guards, operations),
-    watch: (prefix, from, handlers) => store.watch(prefix, from, handlers),
-    leaseGrant: (ttlS) => store.leaseGrant(ttlS),
-    leaseKeepAlive: (lease) => store.leaseKeepAlive(lease),
-    leaseTimeToLive: (lease) => store.leaseTimeToLive(lease),
-    leaseRevoke: (lease) => store.leaseRevoke(lease),
-    compact: (revision) => store.compact(revision),
-    close: () => store.close(),
-  };
+  return withTransact(store, (guards, operations) => store.transact(guards, operations));
 }

@@ -21,6 +21,7 @@ import type { Life } from './simulated/gate.ts';
 import { SimulatedHost } from './simulated/host.ts';
 import { SimulatedAuthority } from './simulated/signer.ts';
 import { workloadOfAssignment } from '#plan/access/grants.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 
 export interface Run {
   agent: Agent;
@@ -255,7 +256,7 @@ export class Bed {
       [keyOf(cluster, 'assignment', nodeId, service, id), record],
       [keyOf(cluster, 'instance', service, id), instance],
     ];
-    const { access } = workloadOfAssignment(record);
+    const { access } = workloadOfAssignment(record, nothingReserved);
     if (access.length > 0) pairs.push([keyOf(cluster, 'grant', service), { service, access, later_revisions: true }]);
     await this.hand.transact(
       [],

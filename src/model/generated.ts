@@ -57,7 +57,7 @@ export type Sha256 = string;
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `privileged`, `network` or `pid`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `privileged`, `network` or `pid`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`.
  *
  * @maxItems 512
  *
@@ -89,7 +89,7 @@ export type DriverName = 'docker' | 'process';
  */
 export type Timestamp = string;
 /**
- * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen.
+ * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
  * @maxItems 32
  *

@@ -190,3 +190,27 @@ test('a revoked grant stops the instances that use it', async () => {
   assert.match(await must(deployer.ctl(['status'])), /service\/keeper.*grant_missing/);
   assert.match(await must(deployer.ctl(['audit', 'list', '--action=host_access_revoked'])), /grant\/keeper/);
 });
+
+test('a deployer writes nothing to a volume that a granted service executes', async () => {
+  const scripts = { source: 'scripts', target: '/scripts' };
+  const command = ['sh', '-c', 'httpd -p 8080 -h /www; while :; do sh /scripts/task && rm /scripts/task; sleep 1; done'];
+  const agent = keeperWith({ name: 'mon-agent', stack: 'mon' }, { command, volumes: [...volumes, scripts] });
+  await cluster.admin.apply([agent], allow, '--wait');
+  assert.equal(await attack(keeperWith({ name: 'mon-agent', stack: 'mon' }, { volumes: [scripts] })), 'spec');
+  await deployer.apply([agent]);
+  const script = 'cd /scripts; echo touch /shared/by-volume >new; mv new task; while [ -e task ]; do sleep 1; done';
+  await jobNeedsGrant(jobOf('writer', [scripts], script), '/srv/shared/by-volume');
+});
+
+test('a deployer answers no call of a granted service to a name outside of the cluster', async () => {
+  const container = (await containersOf('mon-agent')).trim();
+  const resolves = async (name: string): Promise<boolean> =>
+    /^Address: 10\.211\./m.test((await cluster.first.run(`docker exec ${container} nslookup -type=a -timeout=1 ${name}.`)).stdout);
+  const other = serviceOf('mon-other', { stack: 'mon', aliases: ['short', 'updates.example'] }, { image: busyboxImage });
+  assert.equal(await attack(other), 'grant');
+  // Both aliases would come with the same record.
+  await waitFor('the alias without a dot', () => resolves('short'));
+  assert.equal(await resolves('updates.example'), false);
+  await grant('mon-other');
+  await waitFor('the granted alias', () => resolves('updates.example'));
+});

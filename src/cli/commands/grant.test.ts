@@ -14,6 +14,7 @@ import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import type { Store } from '#platform/ports.ts';
 import { ctlWith, type TestContext, testContext } from '#cli/testing/context.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-grant-'));
 after(() => rmSync(directory, { recursive: true }));
@@ -122,7 +123,7 @@ test('a confirmed grant is written in the transaction of its service, and audite
   assert.deepEqual(await grantIn(context), {
     service: 'web',
     access: ['write:/run/docker.sock'],
-    spec_sha256: workloadOfService(web).spec,
+    spec_sha256: workloadOfService(web, nothingReserved).spec,
     placement: { roles: ['edge'] },
     granted_by: 'anna@ops-1',
     granted_at: '2026-12-01T00:00:00.000Z',
@@ -136,7 +137,10 @@ test('a confirmed grant is written in the transaction of its service, and audite
 test("an operator's change renews the grant without a question, unless it asks for more", async () => {
   const context = await granted();
   await expect(apply(context, [evil]), 0, /grant\/web updated/);
-  assert.deepEqual([requestGap((await grantIn(context)) ?? undefined, evil), (await grantIn(context))?.image], [undefined, digest]);
+  assert.deepEqual(
+    [requestGap((await grantIn(context)) ?? undefined, evil, workloadOfService(evil, nothingReserved)), (await grantIn(context))?.image],
+    [undefined, digest],
+  );
   await refused(context, () => apply(context, [withRun({ pid: 'host' })]), /the machine's processes.*\n.*\(granted before\)/);
   await expect(apply(context, [withRun({ volumes: [] })]), 0, /grant\/web deleted/);
 });
@@ -204,7 +208,10 @@ test('a renewal is planned again if the controller changes the grant first', asy
   const once = [pinned];
   const racing = checked(context, () => Promise.all(once.splice(0).map((grant) => putAs(context, keyOf('demo', 'grant', 'web'), grant))));
   await expect(apply(racing, [evil]), 0);
-  assert.deepEqual([(await grantIn(context))?.image, (await grantIn(context))?.spec_sha256], [digest, workloadOfService(evil).spec]);
+  assert.deepEqual(
+    [(await grantIn(context))?.image, (await grantIn(context))?.spec_sha256],
+    [digest, workloadOfService(evil, nothingReserved).spec],
+  );
 });
 
 test('a revocation needs a confirmation; after it, an unchanged service and a run of a job are refused', async () => {
@@ -232,7 +239,12 @@ test("an operator's deletion of a service deletes its grant, and a deployer's do
 
 test('a Grant document counts for the service in its file, and keeps the pinned image', async () => {
   const context = await cluster();
-  const grant = { kind: 'Grant', service: 'web', access: ['write:/run/docker.sock'], spec_sha256: workloadOfService(web).spec };
+  const grant = {
+    kind: 'Grant',
+    service: 'web',
+    access: ['write:/run/docker.sock'],
+    spec_sha256: workloadOfService(web, nothingReserved).spec,
+  };
   await refused(context, () => apply(context, [evil, grant], allow), /grant\/web: does not cover service\/web.*expected spec_sha256/);
   await refused(context, () => apply(deployerOf(context), [web, grant]), /Ask an operator/);
   await expect(apply(context, [web, grant]), 0);
@@ -288,4 +300,31 @@ test('a wait fails at once without a grant, but not for a status that is older t
   await putAs(context, keyOf('demo', 'service-status', 'web'), status);
   await expect(settle(context, run(context, ['rollout', 'status', 'web', '--wait'])), 1, /grant_missing.*grant add web/s);
   await expect(settle(context, apply(context, [web], allow, '--wait=5s')), 3);
+});
+
+const data = { source: 'data', target: '/data' };
+const [trusting, sharing] = [withRun({ volumes: [socket, data] }), withRun({ volumes: [data] }, plain)];
+
+test('services that share a volume with a granted one are granted with it, and a deployer adds none', async () => {
+  const context = await cluster();
+  const [code, printed] = await apply(context, [trusting, sharing], allow);
+  assert.equal(code, 0, printed);
+  assert.match(printed, /service\/plain asks for access to the machine:\n {2}- the cluster's volume data: /);
+  assert.deepEqual((await grantIn(context))?.access, ['data:data', 'write:/run/docker.sock']);
+  assert.equal((await apply(deployerOf(context), [trusting, { ...sharing, replicas: 2 }]))[0], 0);
+  for (const record of [{ ...sharing, name: 'third' }, withRun({ command: ['evil'] }, sharing), { ...sharing, name: 'web' }])
+    assert.match((await apply(deployerOf(context), [record], allow)).join(), /^2,.*Ask an operator/s);
+});
+
+test("a deployer's service is never granted along with the service whose volume or stack it uses", async () => {
+  const context = await cluster();
+  const answering = { ...plain, name: 'mon-other', stack: 'mon', aliases: ['updates.example'] };
+  const both = { ...trusting, name: 'mon-web' };
+  assert.equal((await apply(deployerOf(context), [sharing, answering]))[0], 0);
+  const refused = /^2,.*service\/mon-other uses name:updates.example; service\/plain uses data:data; nothing was written/s;
+  assert.match((await apply(context, [both], allow)).join(), refused);
+  await putAs(context, keyOf('demo', 'service', 'mon-web'), both);
+  assert.match((await run(context, ['grant', 'add', 'mon-web', allow])).join(), refused);
+  assert.equal((await run(context, ['grant', 'add', 'mon-web', 'mon-other', 'plain', allow]))[0], 0);
+  assert.equal((await run(context, ['grant', 'list']))[1].match(/ covers$/gm)?.length, 3);
 });

@@ -11,6 +11,7 @@ import { grantColumns } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
 import { exitCodeOf, printDeleted, printWritten } from '#cli/output/written.ts';
+import { idOf } from '#ops/records/kinds.ts';
 
 /** Adds the commands below `grant`. */
 export function addGrantCommands(program: Command, action: Action): void {
@@ -21,11 +22,11 @@ export function addGrantCommands(program: Command, action: Action): void {
     .action(action((context) => list(context)));
   grant
     .command('add')
-    .description('show what a stored service executes, and grant the access that it asks for')
-    .addArgument(idArgument('service', '<service>'))
+    .description('show what stored services execute, and grant the access that they ask for')
+    .argument('<services...>')
     .addOption(allowFlag())
     .addOption(laterFlag())
-    .action(action((context, service, flags) => add(context, service, flags)));
+    .action(action((context, services, flags) => add(context, services, flags)));
   grant
     .command('revoke')
     .description('delete the grant of a service, and stop the instances that use it')
@@ -49,12 +50,14 @@ async function list(context: Context): Promise<number> {
   return exitCodes.done;
 }
 
-async function add(context: Context, service: string, flags: GrantFlags): Promise<number> {
+async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
+  const services = names.map((name) => idOf('service', name));
   const written = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
-    addGrant(context, { service, ...consent }),
+    addGrant(context, { services, ...consent }),
   );
   const shown = written.filter(({ action }) => action !== 'unchanged');
-  if (shown.length === 0) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
+  if (shown.length === 0)
+    for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
   printWritten(context, shown);
   return exitCodeOf(written);
 }

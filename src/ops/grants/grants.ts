@@ -14,6 +14,7 @@ import { requestedWorkload } from '#plan/access/grant-changes.ts';
 import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { GrantRecords } from './records.ts';
 import type { Consent } from './requests.ts';
+import { reservedBy } from '#plan/access/reserved.ts';
 
 /** A grant, and what uses it. Of an invalid record, only `service` is known. */
 export interface ListedGrant extends Grant {
@@ -29,7 +30,8 @@ export interface ListedGrant extends Grant {
 async function listedGrant(records: GrantRecords, found: Found): Promise<ListedGrant> {
   const [name = ''] = idsOfFound(found);
   const grant = entryOf(found)?.record as Grant | undefined;
-  const using = (await records.valid('assignment', name)).filter((one) => runGap(undefined, workloadOfAssignment(one)));
+  const reserved = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
+  const using = (await records.valid('assignment', name)).filter((one) => runGap(undefined, workloadOfAssignment(one, reserved)));
   const common = {
     instances: using.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
     mod_revision: (found.ok ? found.entry : found.invalid).modRevision,
@@ -51,14 +53,19 @@ export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
 }
 
 /**
- * Grants a stored service what it asks for; the result has no grant if nothing is missing. Throws `GrantNeeded` until the request is
+ * Grants stored services what they ask for; the result has no grant if nothing is missing. Throws `GrantNeeded` until the request is
  * confirmed, `not_found` and `invalid_record`.
  */
-export async function addGrant(context: OpContext, { service, ...consent }: { service: string } & Consent): Promise<Written[]> {
-  const { key, modRevision: readAt, record } = await readValid(context, 'service', [service]);
-  const name = nameOf('service', [service]);
-  const manifest = { kind: 'service' as const, ids: [service], key, name, where: name, record, readAt };
-  return writeChanges(context, await planChanges(context, [manifest], { whole: true }), consent);
+export async function addGrant(
+  context: OpContext,
+  { services, ...consent }: { services: readonly string[] } & Consent,
+): Promise<Written[]> {
+  const manifests = [...new Set(services)].map(async (service) => {
+    const { key, modRevision: readAt, record } = await readValid(context, 'service', [service]);
+    const name = nameOf('service', [service]);
+    return { kind: 'service' as const, ids: [service], key, name, where: name, record, readAt };
+  });
+  return writeChanges(context, await planChanges(context, await Promise.all(manifests), { whole: true }), consent);
 }
 
 async function findGrant(context: OpContext, service: string): Promise<Found> {

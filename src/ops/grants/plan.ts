@@ -14,12 +14,14 @@ import type { OpContext } from '#ops/context.ts';
 import { entryOf } from '#ops/records/read.ts';
 import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { gapAfter, grantAfter, grantVerdict, requestedWorkload, type ServiceChange, termsAfter } from '#plan/access/grant-changes.ts';
-import { workloadOfService } from '#plan/access/grants.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import { accessBeyond } from '#plan/access/host-access.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './records.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from './requests.ts';
+import { isIndirect, nameAccessOf, reservedBy } from '#plan/access/reserved.ts';
+import { sameJson } from '#model/json.ts';
 
 /** A record of an operation, changed or not. */
 export interface Subject extends Pending {
@@ -51,7 +53,7 @@ export type GrantOptions = Consent & { isUndo?: boolean };
 
 /** Writes nothing. Throws `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not cover its service. */
 export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
-  const records = new GrantRecords(context, subjects);
+  const records = new GrantRecords(context, subjects, options.laterRevisions);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
   for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
     const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
@@ -70,7 +72,29 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     if (!mayGrant || verdict === 'ask') plan.requests.push(requestOf(change));
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
+  const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
+  if (hasGrants && plan.mayGrant) await checkOthers(context, records, subjects);
   return plan;
+}
+
+/** The instances of another service would stop if a grant reserved what it uses. A deployer may have written it, so it is never granted along. */
+async function checkOthers(context: OpContext, records: GrantRecords, subjects: readonly Subject[]): Promise<void> {
+  const [before, after] = [reservedBy(await new GrantRecords(context).valid('grant')), await records.reserved()];
+  if (sameJson(before, after)) return;
+  const own = subjects.flatMap(({ kind, record }) => (kind === 'service' ? [(record as Service).name] : []));
+  const [services, grants] = await Promise.all([records.valid('service'), records.valid('grant')]);
+  const others = services.flatMap((service) => {
+    const grant = grants.find((one) => one.service === service.name);
+    const [had, has] = [before, after].map((reserved) =>
+      requestGap(grant, service, requestedWorkload(service, { reserved, registered: [], revisions: [] })),
+    );
+    return own.includes(service.name) || had || !has ? [] : [{ name: service.name, access: has.access.filter(isIndirect) }];
+  });
+  if (others.length === 0) return;
+  const uses = others.map(({ access, name }) => `service/${name} uses ${escapeInvisible(access.join(', '))}`);
+  throw new PhotonError('invalid_argument', `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`, {
+    next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume or alias from them',
+  });
 }
 
 /** As `planGrants`, and throws `GrantNeeded` unless an operator has confirmed every request. */
@@ -94,11 +118,12 @@ async function changeOfService(
   const after = (given?.record as Service | undefined) ?? (await records.valid('service', name))[0];
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
   const before = given ? (given.before as Service | undefined) : after;
-  if (after.run && [after, before].every((one) => !one || workloadOfService(one).access.length === 0)) return undefined;
+  const reserved = await records.reserved();
+  if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0)) return undefined;
   const { registered } = await records.requested(after);
-  if (!after.run && !before?.run && registered.length === 0) return undefined;
+  if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0) return undefined;
   const [[grant], revisions] = await Promise.all([records.valid('grant', name), records.valid('revision', name)]);
-  return { change: { grant, before, after, registered, revisions, isUndo, laterRevisions }, carrier: carrier.key };
+  return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions }, carrier: carrier.key };
 }
 
 /** No grant goes beyond the policy of a node. Without `host_access`, a policy allows everything. */
@@ -132,7 +157,7 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
   const expected = {
     grant: 'a grant',
     access: `access: ${escapeInvisible(gap.access.join(', '))}`,
-    spec: `spec_sha256: ${workloadOfService(after).spec}, or later_revisions: true`,
+    spec: `spec_sha256: ${workloadOfService(after, change.reserved).spec}, or later_revisions: true`,
     image: `image: ${requestedWorkload(after, change).image}`,
     placement: 'no role and no constraint that the service lacks',
   }[gap.lacks];

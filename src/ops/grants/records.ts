@@ -8,7 +8,8 @@ import type { OpContext } from '#ops/context.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
-import type { InUse, Requested } from '#plan/access/grant-changes.ts';
+import { type InUse, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
+import { type Reserved } from '#plan/access/reserved.ts';
 
 /** A record that an operation is about to write. */
 export interface Pending {
@@ -22,9 +23,12 @@ export class GrantRecords {
   readonly #context: OpContext;
   readonly #pending: readonly Pending[];
   readonly #lists = new Map<Kind, Promise<Found[]>>();
+  readonly #laterRevisions: boolean;
+  #reserved: Promise<Reserved> | undefined;
   #mayGrant: Promise<boolean> | undefined;
 
-  constructor(context: OpContext, pending: readonly Pending[] = []) {
+  constructor(context: OpContext, pending: readonly Pending[] = [], laterRevisions = false) {
+    this.#laterRevisions = laterRevisions;
     this.#context = context;
     this.#pending = pending;
   }
@@ -46,13 +50,20 @@ export class GrantRecords {
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }
 
+  /** What is reserved once the pending services have their grants. */
+  reserved(): Promise<Reserved> {
+    const services = this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+    return (this.#reserved ??= this.valid('grant').then((grants) => reservedAfter(grants, services, this.#laterRevisions)));
+  }
+
   async requested({ name, run }: Service): Promise<Requested> {
-    if (run) return { revisions: await this.valid('revision', name), registered: [] };
+    const reserved = await this.reserved();
+    if (run) return { reserved, revisions: await this.valid('revision', name), registered: [] };
     // The controller ends the instances that it has started.
     const instances = (await this.valid('instance', name)).filter(({ pinned, revision }) => revision === undefined || pinned);
     const nodes = instances.length === 0 ? [] : await this.valid('node');
     const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
-    return { revisions: [], registered };
+    return { reserved, revisions: [], registered };
   }
 
   async inUse(name: string): Promise<InUse> {

@@ -4,10 +4,11 @@ import type { JobRun, ServiceStatus } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { RecordByKind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { requestGap } from '#plan/access/grants.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import { accessBeyond } from '#plan/access/host-access.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from './rollout-progress.ts';
+import { isIndirect, nothingReserved } from '#plan/access/reserved.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
 
@@ -30,8 +31,12 @@ export function missingGrant(clusterId: string, mirror: Mirror, name: string, ru
   const [service, grant] = blocked ? [read('service'), read('grant')] : [];
   if (!blocked || !service) return undefined;
   // The status may be older than the service or the grant.
-  const ports = service.run ? [] : ((blocked.details?.['access'] ?? []) as string[]);
-  if (!requestGap(grant, service) && accessBeyond(grant?.access ?? [], ports).length === 0) return undefined;
+  const lacked = (blocked.details?.['access'] ?? []) as string[];
+  const workload = workloadOfService(service, nothingReserved);
+  const isOfRecord = status?.observed_mod_revision === mirror.get(keyOf(clusterId, 'service', name))?.modRevision;
+  // What other records decide is known only from the status.
+  const others = service.run ? lacked.filter((one) => isOfRecord && isIndirect(one)) : lacked;
+  if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], others).length === 0) return undefined;
   const { details, message, reason } = blocked;
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
 }

@@ -8,14 +8,15 @@ import { type Kind, kinds } from '#model/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { isAllowed, storeRoles } from './access-roles.ts';
 import { requestGap, workloadOfService } from './grants.ts';
+import { nothingReserved } from './reserved.ts';
 
 type Class = 'harmless' | 'executes' | 'access';
 
-/** `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access. */
+/** `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access, or for what a grant reserves. */
 const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
-      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid`,
+      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid stack aliases`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.image run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
@@ -25,7 +26,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
       run.sandbox.cap_drop`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
-    harmless: `name mtls_required metadata stack aliases replicas restart after drain_s resources.cpu_millicores resources.memory_bytes
+    harmless: `name mtls_required metadata replicas restart after drain_s resources.cpu_millicores resources.memory_bytes
       placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port upstreams.service
@@ -76,15 +77,20 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (schema.type === 'object') return { name: `value${step}` };
-  return schema.type === 'string' ? `${variant < 6 ? '/' : ''}${path}${step}` : 1 + step;
+  return schema.type === 'string' ? `${variant < 6 ? '/' : ''}${path}.${step}` : 1 + step;
 }
 
 function measure(path: string): Class {
   const lacks = Array.from({ length: 12 }, (_, variant) => {
     const [before, after] = [undefined, path].map((changed) => sampleOf(schemaOf('service'), variant, changed)) as [Service, Service];
     return [[before, after] as const, [after, before] as const].map(([granted, changed]) => {
-      const { access, spec = '' } = workloadOfService(granted);
-      return requestGap({ service: granted.name, access, spec_sha256: spec, placement: granted.placement ?? {} }, changed)?.lacks;
+      const reserved = { ...nothingReserved, callers: [`${changed.stack}-granted`] };
+      const { access, spec = '' } = workloadOfService(granted, reserved);
+      return requestGap(
+        { service: granted.name, access, spec_sha256: spec, placement: granted.placement ?? {} },
+        changed,
+        workloadOfService(changed, reserved),
+      )?.lacks;
     });
   }).flat();
   if (lacks.includes('access')) return 'access';

@@ -79,6 +79,13 @@ function partsOf(access: string): [string, string] {
       return describePath(value, kind === 'write');
     case 'volume':
       return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
+    case 'data':
+      return [
+        `the cluster's volume ${value}`,
+        'an app with access to the machine trusts all that it holds, so only granted services mount it',
+      ];
+    case 'name':
+      return [`the name ${value}`, 'answers the calls of an app with access to the machine, in place of a host outside of the cluster'];
     case 'device':
       return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
     case 'gpu':

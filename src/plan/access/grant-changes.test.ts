@@ -7,6 +7,7 @@ import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts'
 import { grantAfter, grantVerdict, requestedWorkload, type ServiceChange } from './grant-changes.ts';
 import { runGap, workloadOfAssignment, workloadOfService } from './grants.ts';
 import { accessBeyond } from './host-access.ts';
+import { nothingReserved } from './reserved.ts';
 
 const withRun = (service: Service, run: Run): Service => ({ ...service, run: { ...service.run, ...run } });
 const mounts = (...sources: string[]): Run => ({ volumes: sources.map((source) => ({ source, target: source, local: false })) });
@@ -56,7 +57,17 @@ class World {
     const { revisions: all, services } = this.cluster.tables;
     const revisions = [...(all.get('web')?.values() ?? [])].map(({ record }) => record);
     const before = services.get('web')?.record;
-    return { grant: this.grant, before, after, revisions, registered: [], laterRevisions: false, isUndo: false, ...more };
+    return {
+      grant: this.grant,
+      before,
+      after,
+      revisions,
+      registered: [],
+      reserved: nothingReserved,
+      laterRevisions: false,
+      isUndo: false,
+      ...more,
+    };
   }
 
   /** The operator refuses each question about a record with values of the deployer. */
@@ -71,7 +82,7 @@ class World {
     else cluster.delete(cluster.key('grant', 'web'));
     cluster.put('service', change.after);
     assert.deepEqual(this.grant, next, 'the grant is valid');
-    for (const workload of assignments.map(workloadOfAssignment))
+    for (const workload of assignments.map((one) => workloadOfAssignment(one, nothingReserved)))
       if (!runGap(grant, workload)) assert.equal(runGap(next, workload), undefined, 'a running instance stays covered');
     assert.equal(runGap(next, requestedWorkload(change.after, change)), undefined, 'the new record is covered');
     if (verdict !== 'ask') assert.deepEqual(accessBeyond(allAccess(grant), allAccess(next)), [], 'there is no new access');
@@ -101,10 +112,10 @@ class World {
   }
 
   assertNothingOfDeployerIsCovered(): void {
-    for (const workload of this.#unconfirmed.map((service) => workloadOfService(service)))
+    for (const workload of this.#unconfirmed.map((service) => workloadOfService(service, nothingReserved)))
       if (workload.access.length > 0) assert.ok(runGap(this.grant, workload), "a deployer's record is covered");
     for (const assignment of this.cluster.assignments('web'))
-      assert.ok(workloadOfAssignment(assignment).access.length === 0 || !isEvil(assignment), JSON.stringify(assignment));
+      assert.ok(workloadOfAssignment(assignment, nothingReserved).access.length === 0 || !isEvil(assignment), JSON.stringify(assignment));
   }
 }
 
@@ -184,11 +195,11 @@ test("the image stays pinned until it changes, or until an operator's restart", 
 test('the revisions of active runs of a job stay covered, and no other', () => {
   const world = granted();
   const job: Service = { name: 'web', kind: 'job', ports: {}, protocol: 'tcp', run: { image: 'app@sha256:1', ...mounts('/a') } };
-  const { access, spec = '' } = workloadOfService(job);
+  const { access, spec = '' } = workloadOfService(job, nothingReserved);
   const revisions = [{ service: 'web', revision: 'r', created_at: '', spec: { ...job, run: job.run ?? {} } }];
   const change = world.changeTo(withRun(job, mounts()), { before: job, revisions, grant: { service: 'web', access, spec_sha256: spec } });
   const inUse = { assignments: [], fromRevision: 'r', isIncomplete: false };
-  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [{ revision: 'r' }] }), workloadOfService(job)), undefined);
+  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [{ revision: 'r' }] }), workloadOfService(job, nothingReserved)), undefined);
   assert.equal(grantAfter(change, { ...inUse, runs: [] }), undefined);
-  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [], isIncomplete: true }), workloadOfService(job)), undefined);
+  assert.equal(runGap(grantAfter(change, { ...inUse, runs: [], isIncomplete: true }), workloadOfService(job, nothingReserved)), undefined);
 });

@@ -6,28 +6,30 @@ import { canonicalJson, revisionOf, sha256Hex } from '#model/digest.ts';
 import type { Assignment, Grant, JobRun, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { endingOf, healthNow } from '#plan/cluster/services/assignments.ts';
-import { type GrantGap, requestGap, runGap, type Workload, workloadOfAssignment, workloadOfService } from './grants.ts';
+import { accessForLater, type GrantGap, requestGap, runGap, type Workload, workloadOfAssignment, workloadOfService } from './grants.ts';
 import { accessBeyond, loopbackAccessOf } from './host-access.ts';
+import { clusterVolumesOf, nameAccessOf, nothingReserved, type Reserved, reservedBy } from './reserved.ts';
 
 /** The records of one service that show what it requests. */
 export interface Requested {
+  reserved: Reserved;
   revisions: readonly ServiceRevision[];
   /** Its registered instances, each with the record of its node if that is known. */
   registered: readonly { instance: Pick<ServiceInstance, 'ip' | 'port'>; node: Pick<Node, 'app_addr'> | undefined }[];
 }
 
 /** What a service requests: its revision, with the image if that is recorded; without `run`, the ports of its registered instances. */
-export function requestedWorkload(service: Service, { registered, revisions }: Requested): Workload {
+export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
   if (!service.run) {
     const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
     const access = registered.flatMap(({ instance: { ip, port }, node = {} }) =>
       loopbackAccessOf(meshModeOf(service) === 'none' ? ip : appAddrOf(node), [port, ...extra]),
     );
-    return { access: [...new Set(access)].sort() };
+    return { access: [...new Set([...access, ...nameAccessOf(service, reserved)])].sort() };
   }
   const id = revisionOf(service);
   const recorded = revisions.find(({ revision }) => revision === id);
-  return withImage(workloadOfService(service), recorded && imageOf(recorded));
+  return withImage(workloadOfService(service, reserved), recorded && imageOf(recorded));
 }
 
 function imageOf({ image_digest: digest, spec }: ServiceRevision): string | undefined {
@@ -36,6 +38,18 @@ function imageOf({ image_digest: digest, spec }: ServiceRevision): string | unde
 
 function withImage(workload: Workload, image: string | undefined): Workload {
   return image === undefined ? workload : { ...workload, image };
+}
+
+/** What is reserved once these services have their grants too. `laterRevisions`: as in `ServiceChange`. */
+export function reservedAfter(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Reserved {
+  const next = services.flatMap((service) => {
+    const { name, run } = service;
+    const own = accessForLater(workloadOfService(service, nothingReserved));
+    const grant = grants.find((one) => one.service === name);
+    const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
+    return !run || isLater ? [] : [{ service: name, access: [...own, ...clusterVolumesOf(run).map((one) => `data:${one}`)] }];
+  });
+  return reservedBy([...grants, ...next]);
 }
 
 /** A change of a service, or of its registered instances. */
@@ -65,7 +79,7 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
   const isCovered = gapAfter(change) === undefined;
   if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
-  const had = workloadOfService(before).access;
+  const had = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
     const isKnown = !isUndo || runGap(grant, requested) === undefined;
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
@@ -93,11 +107,13 @@ export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'lat
 /** The terms of the next grant. More access holds for later revisions only if the operator says so again. */
 export function termsAfter(change: ServiceChange): GrantTerms {
   const { after, grant, laterRevisions } = change;
-  const { access, spec } = requestedWorkload(after, change);
+  const requested = requestedWorkload(after, change);
+  const { access, spec } = requested;
   const terms = { service: after.name, access };
   if (spec === undefined) return terms;
-  const staysLater = grant?.later_revisions === true && accessBeyond(grant.access, access).length === 0;
-  return { ...terms, ...(laterRevisions || staysLater ? { later_revisions: true } : { spec_sha256: spec }), ...placementOf(after) };
+  const later = { access: accessForLater(requested), later_revisions: true };
+  const staysLater = grant?.later_revisions === true && accessBeyond(grant.access, later.access).length === 0;
+  return { ...terms, ...(laterRevisions || staysLater ? later : { spec_sha256: spec }), ...placementOf(after) };
 }
 
 /** The records of one service that show what runs, or may still be started. */
@@ -122,7 +138,7 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
   const entries = coveredWorkloads(change, inUse)
     .filter((one) => !staysCovered(one))
     // Registered instances have no spec, so any digest covers them.
-    .map(({ spec = sha256Hex(''), ...one }) => ({ ...one, spec_sha256: spec }));
+    .map(({ spec = sha256Hex(''), unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
   const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
   const previous = [...new Map(all.map((one) => [canonicalJson(one), one])).values()];
   if (previous.length > 0) return { ...next, previous };
@@ -144,30 +160,30 @@ function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
 
 /** What the present grant covers of everything in use, and the same with the hooks and probes of the changed record. */
 function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
-  const { after, before, grant, revisions } = change;
+  const { after, before, grant, reserved, revisions } = change;
   const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;
   const isConfirmed = grantVerdict(change) === 'ask';
   const running = assignments.flatMap((assignment) => {
-    const workload = workloadOfAssignment(assignment);
+    const workload = workloadOfAssignment(assignment, reserved);
     if (!isCovered(workload)) return [];
     // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
-    const follows = isConfirmed || (before !== undefined && isCovered(inPlace(before, assignment)));
-    return follows ? [workload, inPlace(after, assignment)] : [workload];
+    const follows = isConfirmed || (before !== undefined && isCovered(inPlace(before, assignment, reserved)));
+    return follows ? [workload, inPlace(after, assignment, reserved)] : [workload];
   });
   if (!before) return running;
   const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [revisionOf(before), fromRevision];
   const startable = revisions
     .filter(({ revision }) => ids.includes(revision))
     .flatMap((revision) => {
-      const withRecord = (service: Service): Workload => withImage(workloadOfService(service, revision.spec), imageOf(revision));
+      const withRecord = (service: Service): Workload => withImage(workloadOfService(service, reserved, revision.spec), imageOf(revision));
       return isCovered(withRecord(before)) ? [withRecord(before), withRecord(after)] : [];
     });
   return [...running, ...startable];
 }
 
 /** What an instance runs when the controller has updated its assignment from the service. */
-function inPlace(service: Service, assignment: Assignment): Workload {
-  if (!assignment.managed || service.kind === 'job') return workloadOfAssignment(assignment);
+function inPlace(service: Service, assignment: Assignment, reserved: Reserved): Workload {
+  if (!assignment.managed || service.kind === 'job') return workloadOfAssignment(assignment, reserved);
   const { pre_stop: _hook, ...rest } = assignment;
-  return workloadOfAssignment({ ...rest, ...endingOf(service), health: healthNow(service, assignment) });
+  return workloadOfAssignment({ ...rest, ...endingOf(service), health: healthNow(service, assignment) }, reserved);
 }

@@ -8,11 +8,14 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Run, Service, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
+import { clusterVolumesOf, nameAccessOf, type Reserved } from './reserved.ts';
 
 /** What a grant must cover. */
 export interface Workload {
   /** Empty if it is confined. */
   access: string[];
+  /** The volumes in `access` that no grant reserves. */
+  unreserved?: string[];
   /** Digest of what executes; absent if it is confined, or registered. */
   spec?: string;
   /** The image that it runs: a digest, or else the tag. Absent if it has none, or if the controller has not chosen it yet. */
@@ -23,11 +26,11 @@ type Execution = Pick<Assignment, 'health' | 'pre_stop' | 'protocol'> & Pick<Ser
 
 function workloadOf(
   run: Run,
+  { access, unreserved }: Workload,
   port: number | undefined,
   mesh: string,
   { extra_ports = [], health, pre_stop, protocol }: Execution,
 ): Workload {
-  const access = hostAccessOf(run);
   if (access.length === 0) return { access };
   const { command, path, type } = healthOf({ health, protocol });
   const executes = {
@@ -40,28 +43,52 @@ function workloadOf(
     pre_stop: pre_stop?.path,
     mesh,
   };
-  return { access, spec: sha256Hex(canonicalJson(executes)) };
+  return { access, ...(unreserved && { unreserved }), spec: sha256Hex(canonicalJson(executes)) };
+}
+
+/** A workload that needs a grant for anything needs it for all its volumes: the grant then reserves them. */
+function accessOf(run: Run, reserved: Reserved, names: readonly string[] = []): Workload {
+  const [own, volumes] = [[...hostAccessOf(run), ...names], clusterVolumesOf(run)];
+  const free = volumes.filter((one) => !reserved.volumes.includes(one));
+  if (own.length === 0 && free.length === volumes.length) return { access: [] };
+  const spelled = (some: string[]): string[] => some.map((one) => `data:${one}`);
+  return { access: [...own, ...spelled(volumes)].sort(), ...(free.length > 0 && { unreserved: spelled(free) }) };
+}
+
+/** What a grant for later revisions must list: it reserves nothing itself. */
+export function accessForLater({ access, unreserved = [] }: Workload): string[] {
+  return access.filter((one) => !unreserved.includes(one));
 }
 
 /** What new instances of a service run: by default the revision that it requests. A service without `run` is confined. */
-export function workloadOfService(service: Service, spec: Pick<Service, keyof ServiceRevision['spec']> = service): Workload {
+export function workloadOfService(
+  service: Service,
+  reserved: Reserved,
+  spec: Pick<Service, keyof ServiceRevision['spec']> = service,
+): Workload {
   if (!spec.run) return { access: [] };
   const protocol = calledProtocolOf(spec);
   const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
-  return workloadOf(spec.run, spec.ports[spec.protocol], meshModeOf(service), {
-    health,
-    extra_ports: spec.extra_ports ?? [],
-    ...(protocol !== undefined && { protocol }),
-    ...(service.pre_stop && { pre_stop: service.pre_stop }),
-  });
+  return workloadOf(
+    spec.run,
+    accessOf(spec.run, reserved, nameAccessOf(service, reserved)),
+    spec.ports[spec.protocol],
+    meshModeOf(service),
+    {
+      health,
+      extra_ports: spec.extra_ports ?? [],
+      ...(protocol !== undefined && { protocol }),
+      ...(service.pre_stop && { pre_stop: service.pre_stop }),
+    },
+  );
 }
 
 /** What an instance runs, or the ports at which it is registered. */
-export function workloadOfAssignment(assignment: Assignment): Workload {
+export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
   const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
   if (!managed || !run) return { access: app ? loopbackAccessOf(app.addr, [app.port, ...extra.map((one) => one.app_port)]) : [] };
   const image = digest ?? run.image;
-  return { ...workloadOf(run, app?.container_port, mesh.mode, assignment), ...(image !== undefined && { image }) };
+  return { ...workloadOf(run, accessOf(run, reserved), app?.container_port, mesh.mode, assignment), ...(image !== undefined && { image }) };
 }
 
 /** Why a grant does not cover a workload. `access`: it lacks some. `spec`, `image`: it is for another one. `placement`: for other nodes. */
@@ -73,8 +100,9 @@ export interface GrantGap {
 
 type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>;
 
-function gapIn(terms: Terms, { access, image, spec }: Workload): GrantGap | undefined {
-  const beyond = accessBeyond(terms.access, access);
+function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
+  const { access, image, spec } = workload;
+  const beyond = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);
   if (beyond.length > 0) return { lacks: 'access', access: beyond };
   if (terms.later_revisions || spec === undefined) return undefined;
   if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };
@@ -82,7 +110,7 @@ function gapIn(terms: Terms, { access, image, spec }: Workload): GrantGap | unde
 }
 
 /** Why a service may not request a workload; undefined if it may. `Grant.previous` does not count, so a deployer can't go back. */
-export function requestGap(grant: Grant | undefined, service: Service, workload = workloadOfService(service)): GrantGap | undefined {
+export function requestGap(grant: Grant | undefined, service: Service, workload: Workload): GrantGap | undefined {
   const { access } = workload;
   if (access.length === 0) return undefined;
   if (!grant) return { lacks: 'grant', access };

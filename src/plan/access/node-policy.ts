@@ -9,6 +9,7 @@ import { registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
 import { hostAccessOf, isWithin, parseAccess } from './host-access.ts';
 import { normalizePath } from '#model/path.ts';
+import { isIndirect, nothingReserved } from './reserved.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
 export interface PolicyRefusal {
@@ -62,13 +63,13 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
 /** Why a node refuses an assignment, also that of an instance that is registered at loopback; undefined if it may run there. */
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
-  const value = policy.host_access && beyondCeiling(policy.host_access, workloadOfAssignment(assignment).access);
+  const value = policy.host_access && beyondCeiling(policy.host_access, workloadOfAssignment(assignment, nothingReserved).access);
   return value === undefined ? undefined : { rule: 'host_access', value };
 }
 
 /** The first of `needed` that no entry of `policy.host_access` covers. */
 export function beyondCeiling(ceiling: readonly string[], needed: readonly string[]): string | undefined {
-  return needed.find((access) => !ceiling.some((entry) => covers(entry, access)));
+  return needed.find((access) => !isIndirect(access) && !ceiling.some((entry) => covers(entry, access)));
 }
 
 function covers(entry: string, access: string): boolean {

@@ -16,6 +16,8 @@ import type { Blocked } from '#plan/shared/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
 import { findUnaddressed } from './names/facts.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
+import { type Reserved } from '#plan/access/reserved.ts';
+import { reservedIn } from './services/reserved.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
 export interface PlanContext {
@@ -25,6 +27,7 @@ export interface PlanContext {
   nodes: NodeViews;
   /** Services without a virtual address, and why. */
   unaddressed: ReadonlyMap<string, Explained>;
+  reserved: Reserved;
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
   /** Results of the last plan that are still valid. */
@@ -50,6 +53,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     invalid,
     nodes,
     unaddressed: findUnaddressed(snapshot),
+    reserved: reservedIn(snapshot.tables),
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes)),
     cache,
@@ -58,7 +62,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     images: new Map(),
     key: (kind, ...ids) => keyOf(snapshot.tables.clusterId, kind, ...ids),
   };
-  cache?.begin(nodes, snapshot);
+  cache?.begin(nodes, snapshot, context.reserved);
   return context;
 }
 

@@ -9,6 +9,7 @@ import type { ClusterMeta, Node } from '#model/generated.ts';
 import { UsageCache } from './placement/usage-cache.ts';
 import type { NodeView, NodeViews } from './nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from './state/snapshot.ts';
+import type { Reserved } from '#plan/access/reserved.ts';
 
 interface SeenNode {
   entry: Entry<Node> | undefined;
@@ -32,6 +33,7 @@ export class PlanCache {
   readonly #nodes = new Map<string, SeenNode>();
   readonly #services = new Map<string, SeenService>();
   #meta: Entry<ClusterMeta> | undefined;
+  #reserved: Reserved | undefined;
   #usable = false;
 
   /** The next plan skips nothing. */
@@ -46,9 +48,10 @@ export class PlanCache {
   }
 
   /** Starts a plan: forgets what depends on changed records. */
-  begin(nodes: NodeViews, { memory, tables }: ClusterSnapshot): void {
+  begin(nodes: NodeViews, { memory, tables }: ClusterSnapshot, reserved: Reserved): void {
     this.#usable = tables.invalid.size === 0 && !nodes.massLoss && memory.avoidedPorts.size === 0;
-    if (!this.#usable || tables.meta !== this.#meta) this.#forgetRest();
+    if (!this.#usable || tables.meta !== this.#meta || reserved !== this.#reserved) this.#forgetRest();
+    this.#reserved = reserved;
     this.#meta = tables.meta;
     if (!this.#usable) return;
     const changed = new Set<string>();

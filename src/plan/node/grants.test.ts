@@ -8,9 +8,10 @@ import { localInstancesOf } from './local-instances.ts';
 import { type DesiredState, desiredStateAfter } from './memory.ts';
 import { planNode } from './node.ts';
 import { assignment, nodeState, unit } from './testing/fixtures.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 
 const app = assignment('web-0', { run: { driver: 'process', command: ['app'], user: 'www-data' }, mesh: { mode: 'none' } });
-const grant: Grant = { service: 'web', access: ['user:www-data'], spec_sha256: workloadOfAssignment(app).spec ?? '' };
+const grant: Grant = { service: 'web', access: ['user:www-data'], spec_sha256: workloadOfAssignment(app, nothingReserved).spec ?? '' };
 
 function stepsOf(one: Assignment, grants: Grant[], units: Unit[] = []): string[] {
   const empty = nodeState();
@@ -51,4 +52,10 @@ test('an agent serves an instance that is registered at a loopback port only wit
   const appWith = (access: string): unknown =>
     localInstancesOf(nodeState({ assignments: [registered], grants: [{ service: 'web', access: [access] }] }))[0]?.assignment.app;
   assert.deepEqual([appWith('loopback:80'), appWith('loopback:81')], [registered.app, undefined]);
+});
+
+test("an agent starts no confined app on the volume of another service's grant", () => {
+  const confined = { ...app, run: { driver: 'process' as const, command: ['app'], volumes: [{ source: 'data', target: '/data' }] } };
+  const other = { service: 'other', access: ['data:data', 'pid'] };
+  assert.deepEqual([stepsOf(confined, []), stepsOf(confined, [other])], [['create_unit', 'start_unit'], ['grant_missing']]);
 });

@@ -8,6 +8,7 @@ import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type Outage, outageOf } from './outage.ts';
 import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
+import { reservedBy } from '#plan/access/reserved.ts';
 
 /** One instance on this node: its assignment, and what the agent observes and remembers of it. */
 export interface LocalInstance {
@@ -64,7 +65,7 @@ function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assig
 
 /** The controller has checked this too, but the grant may have ended since, also while no controller runs. */
 function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  const workload = workloadOfAssignment(assignment);
+  const workload = workloadOfAssignment(assignment, reservedBy(grants));
   const gap = runGap(
     grants.find(({ service }) => service === assignment.service),
     workload,

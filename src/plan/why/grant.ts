@@ -2,10 +2,11 @@
 import type { Grant, Service } from '#model/generated.ts';
 import { describeHostAccess } from '#plan/access/describe-access.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
+import type { Reserved } from '#plan/access/reserved.ts';
 
 /** Sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
-export function grantLines(service: Service | undefined, grant: Grant | undefined): string[] {
-  const { access = [], spec } = service ? workloadOfService(service) : {};
+export function grantLines(service: Service | undefined, grant: Grant | undefined, reserved: Reserved): string[] {
+  const { access = [], spec } = service ? workloadOfService(service, reserved) : {};
   const asked = [
     ...access.map((one) => `asks for ${describeHostAccess(one)}`),
     ...(spec === undefined ? [] : [`its spec_sha256 is ${spec}`]),

@@ -51,7 +51,7 @@ export function explainService(why: Why, name: string): boolean {
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
   answer.desired.push(
     ...describeDesired(entry?.record, broken !== undefined),
-    ...grantLines(entry?.record, tables.grants.get(name)?.record),
+    ...grantLines(entry?.record, tables.grants.get(name)?.record, context.reserved),
   );
   if (status) answer.actual.push(...statusLines(status, entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');

@@ -1,11 +1,13 @@
 // The names that need a virtual address, as the records of a cluster show them.
 import { calledName, parseCalledName } from '#model/address.ts';
-import type { Service } from '#model/generated.ts';
 import { explain, type Explained } from '#model/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type AddressFacts, capacityOf, decideAddresses, type Naming } from './addresses.ts';
+import { nameAccessOf } from '#plan/access/reserved.ts';
+import { reservedIn } from '#plan/cluster/services/reserved.ts';
+import { accessBeyond } from '#plan/access/host-access.ts';
 
 /** Services that get no address, and why. Costs next to nothing while addresses are free and all their records are valid. */
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
@@ -32,7 +34,7 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
     nowMs,
     confirmedNowMs,
     names: namesOf(tables),
-    namings: new Map([...tables.services].flatMap(([name, { record }]) => (record.stack === undefined ? [] : [[name, namingOf(record)]]))),
+    namings: namingsOf(tables),
     unreadableServices: new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : []))),
     unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
     addresses: [...tables.addresses.values()],
@@ -42,8 +44,16 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
   };
 }
 
-function namingOf({ aliases = [], stack }: Service): Naming {
-  return { ...(stack !== undefined && { stack }), ...(aliases.length > 0 && { aliases }) };
+/** An alias that needs a grant leads nowhere without it. */
+function namingsOf(tables: ClusterTables): Map<string, Naming> {
+  const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
+  for (const [name, { record }] of tables.services) {
+    if (record.stack === undefined) continue;
+    const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
+    const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
+    namings.set(name, { stack: record.stack, ...(aliases.length > 0 && { aliases }) });
+  }
+  return namings;
 }
 
 /** All services, their extra ports (`back:9443`) and the names that records mention, with the lowest create_revision of these records. */

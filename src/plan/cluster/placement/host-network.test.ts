@@ -5,6 +5,7 @@ import { updateOf } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/access/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 
 const onHost = (name: string, fields: Partial<Service> = {}): Service =>
   serviceOf(name, { ports: { http: 8123 }, run: { image: 'app:1', network: 'host' }, ...fields });
@@ -26,7 +27,7 @@ test('each node runs one instance, at the ports of the service, and a new revisi
   assert.deepEqual(assignments.map(({ node_id: id }) => id).sort(), ['a', 'b']);
   for (const one of assignments) {
     assert.deepEqual([one.app?.port, one.app?.container_port, one.extra_ports?.[0]?.app_port], [8123, 8123, 1883]);
-    assert.equal(workloadOfAssignment(one).spec, workloadOfService(service).spec);
+    assert.equal(workloadOfAssignment(one, nothingReserved).spec, workloadOfService(service, nothingReserved).spec);
   }
   assert.equal(updateOf(service).order, 'stop-first');
 });

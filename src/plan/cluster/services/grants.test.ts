@@ -4,6 +4,7 @@ import { revisionOf } from '#model/digest.ts';
 import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/generated.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/access/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
 
 const socket = 'write:/var/run/docker.sock';
 const run: Run = { image: 'app:1', volumes: [{ source: '/var/run/docker.sock', target: '/docker.sock', local: false }] };
@@ -12,7 +13,7 @@ const job: Service = { name: 'task', kind: 'job', ports: {}, protocol: 'tcp', ru
 const digest = (digit: string): string => `app@sha256:${digit.repeat(64)}`;
 
 function grantOf(service: Service, more: Partial<Grant> = {}): Grant {
-  const { access, spec = '' } = workloadOfService(service);
+  const { access, spec = '' } = workloadOfService(service, nothingReserved);
   return { service: service.name, access, spec_sha256: spec, placement: { constraints: service.placement?.constraints ?? [] }, ...more };
 }
 
@@ -43,7 +44,7 @@ describe('a service with host access', () => {
   it('is placed only once it has a grant, and stops when the grant is deleted', () => {
     const cluster = clusterWith(web);
     assert.deepEqual([cluster.instances('web'), lacksOf(cluster)], [[], ['grant']]);
-    assert.equal(cluster.status('web')?.blocked[0]?.details?.['spec_sha256'], workloadOfService(web).spec);
+    assert.equal(cluster.status('web')?.blocked[0]?.details?.['spec_sha256'], workloadOfService(web, nothingReserved).spec);
     cluster.put('grant', grantOf(web));
     cluster.settle();
     assert.deepEqual([cluster.status('web')?.ready, lacksOf(cluster)], [1, []]);
@@ -150,8 +151,8 @@ describe('a service with host access', () => {
     for (const service of variants) {
       const specs = clusterWith(service, grantOf(service))
         .assignments('web')
-        .map((one) => workloadOfAssignment(one).spec);
-      assert.deepEqual(specs, [workloadOfService(service).spec]);
+        .map((one) => workloadOfAssignment(one, nothingReserved).spec);
+      assert.deepEqual(specs, [workloadOfService(service, nothingReserved).spec]);
     }
   });
 });
@@ -189,7 +190,7 @@ describe('a job with host access', () => {
       tasks: [{ index: 0, state: 'running', attempts: 1, instance_id: 't', node_id: 'a' }],
     });
     assert.deepEqual(
-      cluster.assignments('task').map((one) => [one.desired, workloadOfAssignment(one).access]),
+      cluster.assignments('task').map((one) => [one.desired, workloadOfAssignment(one, nothingReserved).access]),
       [['draining', []]],
     );
   });

@@ -23,6 +23,7 @@ import type { InstanceSpec } from './assignments.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
 import { partsOf } from './instances.ts';
 import { imageOfRevision } from './revision-image.ts';
+import { type Reserved } from '#plan/access/reserved.ts';
 
 /** Why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
 export function grantWait(
@@ -41,7 +42,7 @@ export function grantWait(
 
 /** Why the revision that a service requests must not start; undefined if it may. Adds the image to a grant that has none yet. */
 export function admitRequest(context: PlanContext, { record: service }: Entry<Service>): Explained | undefined {
-  const requested = workloadOfService(service);
+  const requested = workloadOfService(service, context.reserved);
   const wait = grantWait(context, service.name, requested, (grant) => requestGap(grant, service, requested));
   const { grants, revisions } = context.snapshot.tables;
   const [grant, tag] = [grants.get(service.name), service.run?.image];
@@ -64,7 +65,7 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
 /** Why no instance of this revision may start; undefined if one may. It may be a previous revision, with the service's current settings. */
 export function startWait(context: PlanContext, { imageDigest, service, spec }: InstanceSpec): Explained | undefined {
   const image = imageDigest ?? spec.run.image;
-  const workload = { ...workloadOfService(service, spec), ...(image !== undefined && { image }) };
+  const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
   const elsewhere: GrantGap = { lacks: 'placement', access: workload.access };
   return grantWait(
     context,
@@ -74,12 +75,13 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
   );
 }
 
-const workloads = new WeakMap<Assignment, Workload>();
+const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
 
 /** Whether the grant of its service is known not to cover an assignment. */
 export function isUngranted(context: PlanContext, assignment: Assignment): boolean {
-  const workload = workloads.get(assignment) ?? workloadOfAssignment(assignment);
-  workloads.set(assignment, workload);
+  const [{ reserved }, known] = [context, workloads.get(assignment)];
+  const workload = known?.reserved === reserved ? known.workload : workloadOfAssignment(assignment, reserved);
+  if (workload !== known?.workload) workloads.set(assignment, { reserved, workload });
   return grantWait(context, assignment.service, workload)?.reason === 'grant_missing';
 }
 

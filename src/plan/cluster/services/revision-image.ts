@@ -28,7 +28,11 @@ export function imageOfRevision(
   if (run?.image === undefined || !isTagged(run.image) || !memory.images || tables.invalid.has(key)) return {};
   const grant = tables.grants.get(name)?.record;
   // Otherwise a deployer could move the tag, and restart the service.
-  if (grant?.image !== undefined && grant.spec_sha256 !== undefined && grant.spec_sha256 === workloadOfService(service).spec)
+  if (
+    grant?.image !== undefined &&
+    grant.spec_sha256 !== undefined &&
+    grant.spec_sha256 === workloadOfService(service, context.reserved).spec
+  )
     return isTagged(grant.image) ? { image_problem: 'its grant names the image by its tag' } : { image_digest: grant.image };
   context.images.set(key, run.image);
   const answer = memory.images.get(key);

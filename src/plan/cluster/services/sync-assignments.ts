@@ -68,7 +68,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
 
 /** An instance with host access keeps its probe and its hook, unless its grant covers the new ones. */
 function withinGrant(context: PlanContext, desired: Assignment, { health, pre_stop }: Assignment): Assignment {
-  if (!grantWait(context, desired.service, workloadOfAssignment(desired))) return desired;
+  if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
   const { pre_stop: _hook, ...rest } = desired;
   return { ...rest, health, ...(pre_stop && { pre_stop }) };
 }

@@ -331,7 +331,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'policy') tables.policies.delete(ids['policy_id'] ?? '');
 }
 
-const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'policy', 'service-address']);
+const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'service-address']);
 
 function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
   if (naming.has(kind)) tables.nameChanges++;

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Service, ServiceAddress } from '#model/generated.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import { reservedBy } from '#plan/access/reserved.ts';
+import { planAddresses } from '#plan/cluster/names/plan.ts';
+import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { reservedIn } from './reserved.ts';
+
+const mounting = (name: string, ...sources: string[]): Service =>
+  serviceOf(name, {
+    run: { image: `app@sha256:${'1'.repeat(64)}`, volumes: sources.map((source) => ({ source, target: `/to/${source}` })) },
+  });
+const granted = mounting('mon-agent', '/srv', 'scripts');
+
+function clusterOf(...services: Service[]): ModelCluster {
+  const cluster = new ModelCluster();
+  cluster.addNode('a');
+  return put(cluster, ...services);
+}
+
+function put(cluster: ModelCluster, ...services: Service[]): ModelCluster {
+  for (const service of services) cluster.put('service', service);
+  cluster.settle();
+  return cluster;
+}
+
+function grant(cluster: ModelCluster, service: Service): void {
+  const { access, spec = '' } = workloadOfService(service, reservedIn(cluster.tables));
+  cluster.put('grant', { service: service.name, access, spec_sha256: spec });
+  put(cluster, service);
+}
+
+/** The number of its instances, and the access for which it waits. */
+const stateOf = (cluster: ModelCluster, service: string): unknown[] => [
+  cluster.instances(service).length,
+  ...(cluster.status(service)?.blocked ?? []).map(({ details }) => details?.['access']),
+];
+
+test('a confined service stops when a grant reserves its volume, and runs again with a grant or without that one', () => {
+  const cluster = clusterOf(mounting('writer', 'scripts'), mounting('other', 'other'));
+  assert.deepEqual(stateOf(cluster, 'writer'), [1]);
+  grant(cluster, granted);
+  assert.deepEqual(
+    ['mon-agent', 'writer', 'other'].map((name) => stateOf(cluster, name)),
+    [[1], [0, ['data:scripts']], [1]],
+  );
+  grant(cluster, mounting('writer', 'scripts'));
+  assert.deepEqual(stateOf(cluster, 'writer'), [1]);
+  cluster.delete(cluster.key('grant', 'mon-agent'));
+  assert.deepEqual(stateOf(put(cluster, mounting('third', 'scripts')), 'third'), [1]);
+});
+
+test('a confined record under the name of a granted service does not get its volume', () => {
+  const cluster = clusterOf();
+  grant(cluster, granted);
+  const before = cluster.assignments('mon-agent');
+  put(cluster, mounting('mon-agent', 'scripts'));
+  assert.deepEqual([cluster.assignments('mon-agent'), stateOf(cluster, 'mon-agent')], [before, [1, ['data:scripts']]]);
+});
+
+test('a grant for later revisions covers new volumes, but not those that another grant reserves', () => {
+  const cluster = clusterOf();
+  grant(cluster, granted);
+  for (const name of ['free', 'taken']) cluster.grant(name, 'write:/tmp');
+  put(cluster, mounting('free', '/tmp', 'new'), mounting('taken', '/tmp', 'scripts'), mounting('beside', 'new'));
+  assert.deepEqual(
+    ['free', 'taken', 'beside'].map((name) => stateOf(cluster, name)),
+    [[1], [0, ['data:scripts']], [1]],
+  );
+});
+
+test('a grant reserves external volumes, those of previous revisions, and those that lead to it through other grants', () => {
+  const previous = [{ access: ['data:old', 'pid'], spec_sha256: '' }];
+  const grants = [
+    { service: 'far', access: ['data:between', 'data:far'] },
+    { service: 'near', access: ['data:between', 'data:own'] },
+    { service: 'apart', access: ['data:apart'] },
+    { service: 'root', access: ['data:own', 'volume:external'], previous },
+  ];
+  assert.deepEqual(reservedBy(grants), { volumes: ['between', 'external', 'far', 'old', 'own'], callers: ['far', 'near', 'root'] });
+});
+
+test('in a stack that a granted service could join, an alias with a dot leads nowhere without a grant', () => {
+  const aliases = ['short', 'updates.example'];
+  const [near, far] = ['mon', 'shop'].map((stack) => ({ ...mounting(`${stack}-web`), stack, aliases })) as [Service, Service];
+  const cluster = clusterOf();
+  const aliasesNow = (): unknown[] => {
+    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) => writes.map(({ record }) => record as ServiceAddress));
+    return [near, far].map(({ name }) => records.find(({ service }) => service === name)?.aliases);
+  };
+  grant(cluster, granted);
+  put(cluster, near, far);
+  assert.deepEqual(
+    [aliasesNow(), stateOf(cluster, 'mon-web')],
+    [
+      [['short'], aliases],
+      [0, ['name:updates.example']],
+    ],
+  );
+  grant(cluster, near);
+  assert.deepEqual([aliasesNow(), stateOf(cluster, 'mon-web')], [[aliases, aliases], [1]]);
+});

@@ -1,30 +1,36 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
 // that the service did not have, and nothing that a deployer wrote without a grant.
-import { appAddrOf, extraPortsOf, meshModeOf } from '#model/defaults.ts';
 import { canonicalJson, revisionOf, sha256Hex } from '#model/digest.ts';
-import type { Assignment, Grant, JobRun, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
+import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { endingOf, healthNow } from '#plan/cluster/services/assignments.ts';
-import { accessForLater, type GrantGap, requestGap, runGap, type Workload, workloadOfAssignment, workloadOfService } from './grants.ts';
-import { accessBeyond, loopbackAccessOf } from './host-access.ts';
+import {
+  accessForLater,
+  type GrantGap,
+  type Registered,
+  registeredAccessOf,
+  requestGap,
+  runGap,
+  type Workload,
+  workloadOfAssignment,
+  workloadOfService,
+} from './grants.ts';
+import { accessBeyond } from './host-access.ts';
 import { clusterVolumesOf, nameAccessOf, nothingReserved, type Reserved, reservedBy } from './reserved.ts';
 
 /** The records of one service that show what it requests. */
 export interface Requested {
   reserved: Reserved;
   revisions: readonly ServiceRevision[];
-  /** Its registered instances, each with the record of its node if that is known. */
-  registered: readonly { instance: Pick<ServiceInstance, 'ip' | 'port'>; node: Pick<Node, 'app_addr'> | undefined }[];
+  registered: readonly Registered[];
 }
 
 /** What a service requests: its revision, with the image if that is recorded; without `run`, the ports of its registered instances. */
 export function requestedWorkload(service: Service, { registered, reserved, revisions }: Requested): Workload {
   if (!service.run) {
-    const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
-    const access = registered.flatMap(({ instance: { ip, port }, node = {} }) =>
-      loopbackAccessOf(meshModeOf(service) === 'none' ? ip : appAddrOf(node), [port, ...extra]),
-    );
+    // A node that has not joined yet will most likely have the default `app_addr`.
+    const access = registered.flatMap(({ instance, node = { ip: instance.ip } }) => registeredAccessOf(service, { instance, node }));
     return { access: [...new Set([...access, ...nameAccessOf(service, reserved)])].sort() };
   }
   const id = revisionOf(service);

@@ -2,10 +2,10 @@
 // each start.
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
-import { calledProtocolOf, extraPortsOf, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
+import { appAddrOf, calledProtocolOf, extraPortsOf, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
 import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import type { Assignment, Grant, Run, Service, ServiceRevision } from '#model/generated.ts';
+import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
 import { clusterVolumesOf, nameAccessOf, type Reserved } from './reserved.ts';
@@ -81,6 +81,19 @@ export function workloadOfService(
       ...(service.pre_stop && { pre_stop: service.pre_stop }),
     },
   );
+}
+
+/** An instance that an operator has registered, with the record of its node if that is known. */
+export interface Registered {
+  instance: Pick<ServiceInstance, 'ip' | 'port'>;
+  node: Pick<Node, 'app_addr' | 'ip'> | undefined;
+}
+
+/** The loopback ports of a registered instance. Its sidecar connects to the node's `app_addr`; without one, callers connect to its `ip`. */
+export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
+  const ports = [instance.port, ...extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port)];
+  const addresses = [instance.ip, ...(node ? [meshModeOf(service) === 'none' ? node.ip : appAddrOf(node)] : [])];
+  return [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, ports)))];
 }
 
 /** What an instance runs, or the ports at which it is registered. */

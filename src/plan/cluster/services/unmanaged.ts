@@ -5,8 +5,7 @@ import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/defaults.t
 import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
 import { type Explained, explain, explainedFields, explainReason } from '#model/reasons.ts';
-import type { Workload } from '#plan/access/grants.ts';
-import { loopbackAccessOf } from '#plan/access/host-access.ts';
+import { registeredAccessOf } from '#plan/access/grants.ts';
 import { neverHadAgent } from '#plan/cluster/nodes/node-health.ts';
 import { grantWait, isUngranted } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
@@ -29,7 +28,8 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     const ours = view.assignment?.record.managed === true;
     if (ours && !view.record.pinned) endInstance(context, view, 'run was removed from its service', drainOf(service));
     else {
-      const wait = grantWait(context, service.name, registeredWorkload(service, view));
+      const access = registeredAccessOf(service, { instance: view.record, node: view.node.entry?.record });
+      const wait = grantWait(context, service.name, { access });
       if (wait) waits.set(view, wait);
       else if (view.node.health === 'alive') register(context, service, view);
       else resume(context, view);
@@ -55,13 +55,6 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     blocked: [...waits.values()],
     conditions: [],
   };
-}
-
-/** Its sidecar connects to the node's `app_addr`; without one, callers connect to its `ip` from their own machines. */
-function registeredWorkload(service: Service, { node, record }: InstanceView): Workload {
-  const ports = [record.port, ...registeredPorts(service, record).map(({ app_port: port }) => port)];
-  const addresses = [record.ip, ...(node.entry ? [appAddressOf({ node: node.entry.record }, meshModeOf(service))] : [])];
-  return { access: [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, ports)))] };
 }
 
 /** Ends calls to a registered instance without a grant. If only new ports of its service lack one, it keeps those that it has. */

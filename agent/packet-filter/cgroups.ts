@@ -14,10 +14,18 @@ const mounts = '/sys/fs/cgroup';
 const unsupported = (why: string): PhotonError =>
   new PhotonError('filter_failed', `could not tell containers on the machine's network from root: ${why}`);
 
+const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
+
+/** The path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the hierarchy. */
+export function cgroupPathOf(name: string): string | undefined {
+  const hierarchy = findHierarchy();
+  return hierarchy !== undefined && existsSync(join(mounts, hierarchy, name)) ? join(hierarchy, name) : undefined;
+}
+
 /** The cgroups of one table. */
 export class FilterCgroups {
   readonly #prefix: string;
-  readonly #hierarchy = ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
+  readonly #hierarchy = findHierarchy();
   #isSupported = false;
 
   constructor(table: string) {

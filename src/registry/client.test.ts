@@ -37,16 +37,20 @@ beforeEach(() => {
 
 type Answers = (request: IncomingMessage, response: ServerResponse) => unknown;
 
-/** Returns `127.0.0.1:PORT`. */
-async function serve(answers: Answers, create: (listener: RequestListener) => Server = createServer): Promise<string> {
+/** Returns `127.0.0.1:PORT`, or the address of `at`. */
+async function serve(answers: Answers, create: (listener: RequestListener) => Server = createServer, at = '127.0.0.1:0'): Promise<string> {
+  const [host = '', port] = at.split(':');
   const server = create((request, response) => {
     requests.push(`${request.method} ${request.url} ${request.headers.authorization ?? '-'}`);
     answers(request, response);
   }) as Server & { closeAllConnections(): void };
   servers.add(server);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await once(server.listen(Number(port), host), 'listening');
+  return `${host}:${(server.address() as AddressInfo).port}`;
 }
+
+/** Another server that a registry on loopback may lead to: it has the same port. */
+const besides = (registry: string): string => registry.replace('127.0.0.1', '127.0.0.2');
 
 function clientOf(logins: object = {}, timeoutMs = patienceMs): RegistryClient {
   writeFileSync(join(directory, 'config.json'), JSON.stringify({ auths: logins }));
@@ -77,19 +81,22 @@ test('a private registry gets the login by password, or as a token of the servic
   );
   assert.equal(await clientOf({ [basic]: passwordLogin }).digestOf(`${basic}/app:1`), `${basic}/app@${one}`);
 
-  const tokens = await serve((request, response) => {
+  const issue: Answers = (request, response) => {
     let body = '';
     request.on('data', (part: Buffer) => (body += String(part)));
     request.on('end', () => {
       requests.push(body);
       response.end('{"token":"pass"}');
     });
-  });
-  const bearer = await serve((request, response) =>
+  };
+  const bearer: string = await serve((request, response) =>
     request.headers.authorization === 'Bearer pass'
       ? withDigest(two)(request, response)
-      : response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${tokens}/token?a=b",service="images",scope="all"` }).end(),
+      : response
+          .writeHead(401, { 'www-authenticate': `Bearer realm="http://${besides(bearer)}/token?a=b",service="images",scope="all"` })
+          .end(),
   );
+  await serve(issue, createServer, besides(bearer));
   requests = [];
   const scope = 'service=images&scope=repository%3Ateam%2Fapp%3Apull';
   assert.equal(await clientOf({ [bearer]: passwordLogin }).digestOf(`${bearer}/team/app:1`), `${bearer}/team/app@${two}`);
@@ -103,19 +110,40 @@ test('a private registry gets the login by password, or as a token of the servic
 });
 
 test('the target of a redirect gets no login', async () => {
-  const other = await serve(withDigest(one));
-  const first = await serve((request, response) =>
+  const first: string = await serve((request, response) =>
     request.headers.authorization === undefined
       ? response.writeHead(401, { 'www-authenticate': 'Basic' }).end()
-      : response.writeHead(307, { location: `http://${other}/elsewhere` }).end(),
+      : response.writeHead(307, { location: `http://${besides(first)}/elsewhere` }).end(),
   );
+  const other = await serve(withDigest(one), createServer, besides(first));
   assert.equal(await clientOf({ [first]: passwordLogin, [other]: passwordLogin }).digestOf(`${first}/app:1`), `${first}/app@${one}`);
   assert.deepEqual(requests.slice(-1), ['HEAD /elsewhere -']);
 
-  const asking = await serve((_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end());
-  const leading = await serve((_, response) => response.writeHead(307, { location: `http://${asking}/` }).end());
+  const leading: string = await serve((_, response) => response.writeHead(307, { location: `http://${besides(leading)}/` }).end());
+  const asking = await serve(
+    (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(),
+    createServer,
+    besides(leading),
+  );
   await assert.rejects(clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`), /requires a login/);
   assert.ok(requests.filter((request) => request.includes('HEAD / ')).every((request) => request.endsWith(' -')));
+});
+
+test('no redirect and no realm leads to another local port, by address or by name', async () => {
+  const [, port] = (await serve(withDigest(one))).split(':');
+  for (const host of ['127.0.0.1', 'localhost', '0.0.0.0', '[::ffff:127.0.0.1]', '2130706433']) {
+    for (const target of [`http://${host}:${port}/private`, `https://${host}:${port}/private`]) {
+      const redirecting = await serve((_, response) => response.writeHead(307, { location: target }).end());
+      const asking = await serve((_, response) => response.writeHead(401, { 'www-authenticate': `Bearer realm="${target}"` }).end());
+      for (const registry of [redirecting, asking]) {
+        await assert.rejects(clientOf().digestOf(`${registry}/app:1`), /leads to a loopback or link-local address$/, target);
+        await assert.rejects(clientOf().signaturesOf(`${registry}/app@${one}`).next(), /leads to a loopback/, target);
+      }
+    }
+  }
+  assert.ok(!requests.some((request) => request.includes('/private')));
+  await assert.rejects(clientOf().digestOf('localhost/app:1'), /the registry localhost is not asked/);
+  assert.equal(await clientOf().digestOf(`localhost:${port}/app:1`), `localhost:${port}/app@${one}`);
 });
 
 test('a registry needs a certificate of a known CA; certs.d adds CAs, as for Docker', async () => {
@@ -155,7 +183,7 @@ test('a registry is reached through the proxy in HTTPS_PROXY', async (context) =
   );
   mkdirSync(join(directory, 'certs.d', 'hub.example'), { recursive: true });
   writeFileSync(join(directory, 'certs.d', 'hub.example', 'ca.crt'), authorities.root.certPem);
-  process.env['HTTPS_PROXY'] = `http://${proxy}`;
+  process.env['HTTPS_PROXY'] = `http://${proxy.replace('127.0.0.1', 'localhost')}`;
   context.after(() => delete process.env['HTTPS_PROXY']);
   assert.equal(await clientOf().digestOf('hub.example/app:1'), `hub.example/app@${one}`);
   assert.deepEqual(tunnels, ['hub.example:443']);

@@ -1,14 +1,20 @@
 // Asks registries about images, with the logins and CAs of this machine's Docker configuration.
 // Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login goes only to its
-// registry and to the token service that this registry names. No error contains a secret or a text of the registry.
+// registry and to the token service that this registry names. No error contains a secret or a text of the registry. No
+// connection goes to a local address that the name of the image does not open.
 import { createHash } from 'node:crypto';
+import { lookup } from 'node:dns';
 import { readdir, readFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
+import type { LookupFunction } from 'node:net';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
+import { isIp } from '#model/address.ts';
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
 import { bundleIn, type ImageSignature, listedReferrers, listedSignatures, referrersTagOf, signatureTagOf } from './cosign.ts';
+import { hostNameOf, isLoopbackRegistry, localPortsOf, loopbackPortOf, mayConnect } from '#plan/access/registry-addresses.ts';
 import { type ImageReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
 import { type RegistryLogin, registryOf } from './login-for-image.ts';
 import {
@@ -16,7 +22,6 @@ import {
   challengeOf,
   exposedPortsIn,
   isDigest,
-  isLoopback,
   isValidReference,
   manifestTypes,
   nextAddress,
@@ -106,6 +111,8 @@ export class RegistryClient implements Registries {
     const own = await this.#ownCas(host);
     const address = isValidReference(reference) ? addressOf(host, own !== '') : undefined;
     if (!address) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
+    if (isLoopbackRegistry(host) && loopbackPortOf(host) === undefined)
+      throw new PhotonError('image_missing', `the registry ${host} is not asked: without a port, it names images that the machines have`);
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
@@ -151,7 +158,25 @@ function knownCas(): string[] {
 
 /** Uses the proxy in HTTPS_PROXY, except on loopback and for the hosts in NO_PROXY. */
 function agentFor(url: URL): Agent {
-  return new Agent({ proxyEnv: isLoopback(url.host) ? {} : process.env });
+  return new Agent({ proxyEnv: isLoopbackRegistry(url.host) ? {} : process.env });
+}
+
+const localAddress = 'it leads to a loopback or link-local address';
+
+/** A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL itself has another. */
+function checkedLookup(registry: string, url: URL): LookupFunction {
+  const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
+  const isAllowed = (ip: string): boolean => mayConnect(localPortsOf(registry, hostname()), ip, port);
+  // Node looks up no IP address.
+  if (isIp(hostNameOf(url)) && !isAllowed(hostNameOf(url))) throw new Error(localAddress);
+  return (name, options, done) =>
+    lookup(name, { ...options, all: true }, (error, found) => {
+      const allowed = error ? [] : found.filter(({ address }) => isAllowed(address));
+      const [first] = allowed;
+      if (!first) done(error ?? new Error(localAddress), []);
+      else if (options.all) done(null, allowed);
+      else done(null, first.address, first.family);
+    });
 }
 
 interface RepositoryOptions {
@@ -242,11 +267,11 @@ class Repository {
   }
 
   async #send(url: URL, method: string, headers: Record<string, string>, body?: string): Promise<Answer> {
-    const { context, timeoutMs, untilMs } = this.#options;
+    const { context, host, timeoutMs, untilMs } = this.#options;
     const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), largestAnswer };
     try {
       const tls = url.protocol === 'https:' && { secureContext: context(), agent: agentFor(url) };
-      return await exchange({ ...urlToHttpOptions(url), method, headers, ...tls }, bounds, body);
+      return await exchange({ ...urlToHttpOptions(url), method, headers, lookup: checkedLookup(host, url), ...tls }, bounds, body);
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
       if (code !== 'ETIMEDOUT') throw this.problem(`is unreachable: ${message}`);

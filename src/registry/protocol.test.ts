@@ -13,6 +13,7 @@ test('image references have a registry, a path, and a tag or digest', () => {
     ['docker.io/app', 'docker.io', 'library/app', 'latest', 'docker.io/app'],
     ['ghcr.io/team/app', 'ghcr.io', 'team/app', 'latest', 'ghcr.io/team/app'],
     ['localhost/app:1', 'localhost', 'app', '1', 'localhost/app'],
+    ['Host/app:1', 'Host', 'app', '1', 'Host/app'],
     ['[::1]:5000/team/app:1', '[::1]:5000', 'team/app', '1', '[::1]:5000/team/app'],
     [`127.0.0.1:5000/app:1@${digest}`, '127.0.0.1:5000', 'app', '1', '127.0.0.1:5000/app'],
   ] as const) {

@@ -1,5 +1,6 @@
 // What a registry's answers mean (OCI distribution API, Docker token authentication). Pure.
 // Guarantees: any text may be passed. Nothing that a registry answers leads from TLS to plain HTTP, except on loopback.
+import { isLoopbackRegistry } from '#plan/access/registry-addresses.ts';
 import { hubHost, type ImageReference } from '#plan/shared/image.ts';
 
 /** The manifests that engines run: lists for several platforms, and those of one. */
@@ -20,22 +21,17 @@ export function isValidReference({ path, tag }: ImageReference): boolean {
   return path.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) && /^\w[\w.-]{0,127}$/.test(tag);
 }
 
-/** `host` may have a port, and has brackets around IPv6. No name is resolved. */
-export function isLoopback(host: string): boolean {
-  return /^(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/.test(host);
-}
-
 /** The API of a registry; undefined if the host is invalid. `hasOwnCa`: it uses TLS on loopback too. */
 export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
   if (!/^[a-zA-Z0-9.:[\]-]+$/.test(host)) return undefined;
-  const scheme = isLoopback(host) && !hasOwnCa ? 'http' : 'https';
+  const scheme = isLoopbackRegistry(host) && !hasOwnCa ? 'http' : 'https';
   return URL.parse(`${scheme}://${host === hubHost ? `registry-1.${hubHost}` : host}/v2/`) ?? undefined;
 }
 
 /** Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe. */
 export function nextAddress(from: URL, address: string | undefined): URL | undefined {
   const to = address === undefined ? null : URL.parse(address, from.href);
-  const isSafe = to?.protocol === 'https:' || (to?.protocol === 'http:' && from.protocol === 'http:' && isLoopback(to.host));
+  const isSafe = to?.protocol === 'https:' || (to?.protocol === 'http:' && from.protocol === 'http:' && isLoopbackRegistry(to.host));
   return to && isSafe ? to : undefined;
 }
 

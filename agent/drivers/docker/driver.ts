@@ -1,6 +1,8 @@
 // The driver docker: apps as containers of a Docker engine.
 import { pathsOf } from '#agent/config.ts';
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
+import { PullGuard } from '#agent/packet-filter/pull-guard.ts';
+import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { DebugContainers } from './debug.ts';
 import { createDockerEngine } from './engine.ts';
 import { DockerLogs } from './logs.ts';
@@ -9,10 +11,13 @@ import { usageOfContainer } from './usage.ts';
 
 /** Undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
 export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'clock' | 'config' | 'log'>): Driver | undefined {
-  const { cluster, docker, node } = config;
+  const { cluster, docker, mesh, node } = config;
   if (!docker.enabled) return undefined;
   const socket = docker.socket === undefined ? {} : { socketPath: docker.socket };
   const common = { clusterId: cluster.cluster_id, nodeId: node.node_id, ...socket, clock, log };
+  const hasFilter = mesh.enabled && mesh.packet_filter && process.getuid?.() === 0;
+  const pullGuard = hasFilter ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log) : undefined;
+  pullGuard?.start();
   const engine = createDockerEngine({
     ...common,
     appAddr: '127.0.0.1',
@@ -20,6 +25,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     networkPrefix: docker.network_prefix,
     filesDirectory: pathsOf(config.data_dir).files,
     ceiling: config.policy.host_access,
+    pullGuard,
   });
   const logs = new DockerLogs(common);
   const stats = new DockerStats(docker.socket);

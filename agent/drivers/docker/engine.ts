@@ -24,6 +24,7 @@ import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
 import { readEnvFile } from '#agent/drivers/env-file.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
+import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { StartQueue } from './start-queue.ts';
 import { DockerVolumes } from './volumes.ts';
@@ -46,6 +47,8 @@ export interface DockerOptions {
   timeoutMs?: number;
   /** Directory of the Docker configuration with the registry logins; default: that of the current user. */
   configDirectory?: string;
+  /** Absent if the agent must leave the packet filter alone. */
+  pullGuard?: PullGuard | undefined;
   clock?: Clock;
   log?: Log;
 }
@@ -139,6 +142,7 @@ class DockerEngine implements ContainerEngine {
       clock: this.#clock,
       clusterId: options.clusterId,
       configDirectory: options.configDirectory ?? dockerConfigDirectory(),
+      guard: options.pullGuard,
     });
     this.networks = new DockerNetworks(this.#work, options);
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });

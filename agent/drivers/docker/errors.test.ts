@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { engineError, pullAdvice } from './errors.ts';
+import { engineError, pullAdvice, pullProblem } from './errors.ts';
 
 describe("an engine error gets a code and a next step, and keeps the engine's message", () => {
   const table: [string, string, RegExp?][] = [
@@ -70,6 +70,22 @@ describe('a proxy of the Docker socket', () => {
 test('after a failed pull, the next step depends on whether the registry answered', () => {
   assert.match(pullAdvice('Get "https://r/v2/": dial tcp: lookup r on 10.0.0.1:53: no such host'), /reaches the registry/);
   assert.match(pullAdvice('manifest for r/app:1 not found: manifest unknown'), /correct run\.image/);
+});
+
+test('the problem of a pull names its kind and status, and quotes no answer', () => {
+  for (const [words, expected] of [
+    ['error parsing HTTP 400 response body: invalid character: "secret"', /refused \(status 400\)$/],
+    ['received unexpected HTTP status: 503 secret', /status 503/],
+    ['manifest for r/app:1 not found: manifest unknown: secret', /no such image/],
+    ['Head "https://r/v2/": unauthorized: secret', /denied access/],
+    ['Get "https://secret/v2/": x509: certificate signed by unknown authority', /TLS certificate .* unknown authority/],
+    ['Get "https://r/v2/": dial tcp: lookup secret on 10.0.0.1:53: no such host', /name of the registry/],
+    ['write /secret: no space left on device', /^no space left on device$/],
+    ['malformed HTTP response "secret"', /docker pull on the node/],
+  ] as const) {
+    assert.match(pullProblem(words), expected);
+    assert.doesNotMatch(pullProblem(words), /secret/);
+  }
 });
 
 test('an error about a missing program contains its name', () => {

@@ -1,4 +1,4 @@
-// Converts errors of the Docker engine to PhotonErrors that include the engine's message.
+// Converts errors of the Docker engine to PhotonErrors that include the engine's message. That of a pull is only classed.
 import { STATUS_CODES } from 'node:http';
 import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
@@ -83,6 +83,36 @@ const unreachable = new Set([
 function boundAt(words: string): ErrorFacts {
   const [, address, port] = /(?:bind for|listen tcp[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
   return address === undefined ? {} : { address: `${address}:${port}`, port: Number(port) };
+}
+
+/** Pattern of the engine's message → what users read; the first match counts. */
+const pullProblems: readonly [RegExp, string][] = [
+  [/no space left|disk quota/i, 'no space left on device'],
+  [/no such host|server misbehaving|lookup \S+( on \S+)?: /i, 'the name of the registry was not found'],
+  [/connection refused/i, 'connection refused; a registry must not lead to a loopback or link-local address'],
+  [/no route to host|network is unreachable/i, 'the network of the registry is unreachable'],
+  [/timeout|deadline exceeded/i, 'the connection to the registry timed out'],
+  [/HTTP response to HTTPS client/i, 'the registry answers without TLS'],
+  [/x509: .*unknown authority/i, 'the TLS certificate of the registry is signed by an unknown authority'],
+  [/x509: /i, 'the TLS certificate of the registry has expired, or is invalid for its name'],
+  [/tls: /i, 'the TLS handshake with the registry failed'],
+  [/toomanyrequests|too many requests/i, 'the registry limits the rate of pulls'],
+  [/pull access denied/i, 'access denied: the repository does not exist, or requires a login'],
+  [/unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i, 'the registry denied access'],
+  [/no matching manifest|no match for platform|cannot be used on this platform/i, 'the image is not built for this platform'],
+  [/manifest unknown|not found|no such image/i, 'the registry has no such image'],
+  [/invalid reference format/i, 'the name of the image is invalid'],
+  [/verification failed|unexpected commit digest/i, 'the content does not match its digest'],
+  [/failed to (register|extract) layer/i, 'Docker could not unpack a layer'],
+  [/\bEOF\b|connection reset|ended early/i, 'the pull ended early'],
+];
+
+/** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */
+export function pullProblem(words: string): string {
+  const [, status] = /\b(?:HTTP|status(?: code)?:?) ([45]\d\d)\b/i.exec(words) ?? [];
+  const known = pullProblems.find(([pattern]) => pattern.test(words))?.[1];
+  if (status !== undefined) return `${known ?? 'the registry refused'} (status ${status})`;
+  return known ?? 'Docker failed; docker pull on the node shows why';
 }
 
 /** The operator's next step after a failed pull, from the engine's message. */

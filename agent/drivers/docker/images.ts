@@ -1,14 +1,16 @@
 // Finds, pulls and removes images. A local image is used as it is; a missing one is pulled once for all callers, with this node's login.
-// Guarantees: removes nothing that is in use, and only the given names of an image.
+// Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry.
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { Clock, ImageStore } from '#platform/ports.ts';
 import { loginAdvice, type RegistryLogin, registryOf, wantsLogin } from '#registry/login-for-image.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
-import { fullReference, referenceOf } from '#plan/shared/image.ts';
+import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
+import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
+import { fullReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
 import { labelNames } from './container-spec.ts';
-import { engineError, pullAdvice, statusOf, wordsOf } from './errors.ts';
+import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
 
 /** A pull without progress for this long is aborted. */
@@ -29,6 +31,13 @@ interface Pull {
   waiting: number;
 }
 
+/** The servers that the operator has configured for Docker's pulls. */
+interface PullHelpers {
+  HttpProxy?: string;
+  HttpsProxy?: string;
+  RegistryConfig?: { Mirrors?: string[] | null } | null;
+}
+
 export interface DockerImagesOptions {
   /** For queries. */
   unary: Docker;
@@ -39,6 +48,7 @@ export interface DockerImagesOptions {
   clusterId: string;
   /** Directory of the Docker configuration with the logins. */
   configDirectory: string;
+  guard: PullGuard | undefined;
 }
 
 export class DockerImages implements ImageStore {
@@ -60,6 +70,17 @@ export class DockerImages implements ImageStore {
         facts: { image },
         next: 'Name the image by repository and tag or digest',
       });
+    }
+    const registry = registryHostOf(image);
+    if (isLoopbackRegistry(registry) && loopbackPortOf(registry) === undefined) {
+      throw new PhotonError(
+        'image_missing',
+        `could not pull ${image}: it is not on this node, and ${registry} without a port is no registry`,
+        {
+          facts: { image },
+          next: 'Build or load the image on the node, or correct run.image',
+        },
+      );
     }
     const running = this.#pulls.get(image) ?? this.#begin(image);
     running.waiting++;
@@ -148,7 +169,7 @@ export class DockerImages implements ImageStore {
     const registry = registryOf(image);
     const found = await findLogin(registry, configDirectory, abort.signal);
     try {
-      return await this.#pullWith(found.login, image, abort);
+      return await this.#guarded(image, () => this.#pullWith(found.login, image, abort));
     } catch (error) {
       if (!(error instanceof PhotonError) || error.facts.registry === undefined) throw error;
       throw new PhotonError('image_missing', error.message, {
@@ -157,6 +178,14 @@ export class DockerImages implements ImageStore {
         next: loginAdvice(registry, configDirectory, found),
       });
     }
+  }
+
+  async #guarded(image: string, pull: () => Promise<Found>): Promise<Found> {
+    const { guard, unary } = this.#options;
+    if (!guard) return pull();
+    const info = (await unary.info().catch((error: unknown) => Promise.reject(engineError(error, `pull ${image}`)))) as PullHelpers;
+    const helpers = [info.HttpProxy, info.HttpsProxy, ...(info.RegistryConfig?.Mirrors ?? [])].flatMap((one) => one || []);
+    return guard.during(registryHostOf(image), helpers, pull);
   }
 
   async #pullWith(login: RegistryLogin | undefined, image: string, abort: AbortController): Promise<Found> {
@@ -187,7 +216,7 @@ export class DockerImages implements ImageStore {
       timer.cancel();
     }
     // A broken stream looks like a complete one: only an inspection proves that the image is here.
-    const pulled = await this.#local(image);
+    const pulled = failure === undefined ? await this.#local(image) : undefined;
     if (pulled) return { digest: pulled.digest, pulled: pulled.id };
     throw missing(image, failure ?? 'the pull ended early');
   }
@@ -195,26 +224,20 @@ export class DockerImages implements ImageStore {
 
 function missing(image: string, words: string): PhotonError {
   if (/no space left|disk quota/i.test(words)) {
-    return new PhotonError('disk_full', `could not pull ${image}: ${words}`, {
+    return new PhotonError('disk_full', `could not pull ${image}: ${pullProblem(words)}`, {
       next: nextStep('disk_full'),
     });
   }
-  return unavailable(image, words);
-}
-
-function unavailable(image: string, words: string, cause?: unknown): PhotonError {
-  return new PhotonError('image_missing', `could not pull ${image}: ${words}`, {
+  return new PhotonError('image_missing', `could not pull ${image}: ${pullProblem(words)}`, {
     facts: { image, ...(wantsLogin(words) && { registry: registryOf(image) }) },
     next: pullAdvice(words),
-    cause,
   });
 }
 
 /** The engine reports an unreachable registry with status 500. For the caller the image is missing. */
 function pullError(thrown: unknown, image: string): PhotonError {
   const error = engineError(thrown, `pull ${image}`);
-  const isMissing = error.code === 'image_missing' || (error.code === 'engine_failed' && statusOf(thrown) !== undefined);
-  return isMissing ? unavailable(image, wordsOf(thrown), thrown) : error;
+  return statusOf(thrown) === undefined || error.code === 'engine_unreachable' ? error : missing(image, wordsOf(thrown));
 }
 
 /** Reads the stream and returns its first error: a failed pull also has status 200. */

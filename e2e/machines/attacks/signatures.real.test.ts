@@ -1,4 +1,5 @@
-// A node that requires signed images, with cosign 3 and Debian's registry on its machine. A deployer chooses the images.
+// A node that requires signed images, with cosign 3 and Debian's registry on its machine. A deployer chooses the images,
+// with a grant for that loopback port.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
@@ -45,7 +46,10 @@ async function push(name: string): Promise<string> {
   return `${registry}/${name}@${/digest: (\S+)/.exec(output)?.[1]}`;
 }
 
-const deploy = (name: string): Promise<void> => deployer.apply([serviceOf(name, {}, { image: `${registry}/${name}:1` })]);
+async function deploy(name: string): Promise<void> {
+  await cluster.admin.apply([{ kind: 'Grant', service: name, access: ['loopback:5000'], later_revisions: true }]);
+  await deployer.apply([serviceOf(name, {}, { image: `${registry}/${name}:1` })]);
+}
 
 test('an image that cosign 3 has signed runs, in the bundle format and in the earlier one', async () => {
   await cosign(`sign --key trusted.key ${offline} ${await push('bundle')}`);

@@ -128,7 +128,7 @@ test('agents remove an image that the cluster no longer needs, and keep an older
   assert.equal(await exists(kept), true);
   const pattern = new RegExp(`image_removed +${worded(/removed the image \S+team\/gone\S+ of \d+ MB/).source}`);
   await eventually(cluster, 'the event', async () => pattern.test((await cluster.ctl(['events'])).stdout));
-  assert.equal((await cluster.ctl(['rollout', 'undo', 'updated', '--wait=300s'])).code, 0);
+  assert.equal((await cluster.ctl(['rollout', 'undo', 'updated', '--allow-host-access', '--wait=300s'])).code, 0);
 });
 
 test('an image that exists only on the nodes runs, and an event says what is not guaranteed', async () => {

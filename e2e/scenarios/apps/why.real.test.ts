@@ -158,14 +158,14 @@ test('if no node fits, ctl why shows what the nodes lack', async () => {
   assert.equal((await ctl('delete', 'service', 'huge')).code, 0);
 });
 
-test('if an image is missing, ctl why names it and suggests pushing it', async () => {
+test('if an image is missing, ctl why names it and says what to do', async () => {
   const [instance] = await eventually(cluster, 'an instance of ghost', async () => {
     const all = await instances(cluster, 'ghost');
     return all[0]?.reason_code === 'image_missing' ? all : undefined;
   });
   const { found } = await obstacle('ghost', 'image_missing');
   assert.equal(found.subject, instance?.instance_id);
-  await readable('ghost', /image_missing/, /localhost\/no-such-image/, /do: (push the image|check that the node reaches the registry)/);
+  await readable('ghost', /image_missing/, /localhost\/no-such-image/, /do: build or load the image on the node/);
   const { answer } = await obstacle(`instance/${instance?.instance_id}`, 'image_missing');
   await eventually(cluster, 'its event', async () => (await why('ghost')).history.some(({ reason }) => reason === 'image_missing'));
   assert.match(answer.desired.join(), /running on node-/);

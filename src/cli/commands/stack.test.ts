@@ -121,7 +121,7 @@ test('a stack that was deleted and is deployed again runs its jobs again, althou
 test('while a registry does not answer, services keep the ports that their image had', async () => {
   const context = await cluster();
   const yaml = (tag: string, keys = ''): string => `services: { db: { image: "127.0.0.1:1/db:${tag}"${keys} } }`;
-  await deploy(context, yaml('1', ', expose: [5432, 9187]'));
+  await deploy(context, yaml('1', ', expose: [5432, 9187]'), ['--allow-host-access']);
   const [before] = await list<Service>(context, 'service');
   assert.equal(await deploy(context, yaml('2')), 0);
   assert.match(context.printed.err, /could not read the ports of 127.0.0.1:1\/db:2, so it keeps 5432, 9187/);

@@ -16,10 +16,10 @@ type Class = 'harmless' | 'executes' | 'access';
 const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
-      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid stack aliases`,
+      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.image run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
+      run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.sandbox.cap_drop
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.shm_bytes run.ulimits.name
@@ -76,6 +76,7 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   const step = path === changed ? 1 : 0;
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
+  if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;
   if (schema.type === 'object') return { name: `value${step}` };
   return schema.type === 'string' ? `${variant < 6 ? '/' : ''}${path}.${step}` : 1 + step;
 }

@@ -95,7 +95,10 @@ function partsOf(access: string): [string, string] {
     case 'user':
       return [`the machine's user ${value}`, describeUser(value)];
     case 'loopback':
-      return [`port ${value} on the machine's loopback address`, 'callers and routes of the service reach the program that listens there'];
+      return [
+        `port ${value} on the machine's loopback address`,
+        'pulls of its image, or its callers and routes, reach the program that listens there',
+      ];
     case 'network':
       return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
     case 'pid':

@@ -6,6 +6,8 @@ import { dockerCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Run } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+import { loopbackPortOf } from './registry-addresses.ts';
 
 /** Files that every workload may mount read-only. */
 export const harmlessFiles: readonly string[] = [
@@ -24,6 +26,7 @@ export function hostAccessOf(run: Run): string[] {
     return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
   });
   const files = [...secrets.map(({ source }) => source), ...(envFile === undefined ? [] : [envFile])];
+  const registryPort = run.image === undefined ? undefined : loopbackPortOf(registryHostOf(run.image));
   const access = [
     ...volumes,
     ...files.map((path) => `read:${normalizePath(path)}`),
@@ -31,6 +34,7 @@ export function hostAccessOf(run: Run): string[] {
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
+    ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
     ...(privileged ? ['privileged'] : []),
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),

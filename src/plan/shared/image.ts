@@ -11,7 +11,7 @@ export function registryHostOf(image: string): string {
 
 function hostIn(image: string): string | undefined {
   const [first = '', ...path] = image.split('/');
-  return path.length > 0 && (/[.:]/.test(first) || first === 'localhost') ? first : undefined;
+  return path.length > 0 && (/[.:A-Z]/.test(first) || first === 'localhost') ? first : undefined;
 }
 
 /** The result of `referenceOf`. */

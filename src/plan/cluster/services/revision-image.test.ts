@@ -114,3 +114,24 @@ test('the tasks of a job run the recorded digest', () => {
   cluster.settle();
   assert.deepEqual(digests(cluster, 'report'), ['app:1@digest']);
 });
+
+test('a registry on loopback is not asked without a grant, also not for a run that a deployer wrote as started', () => {
+  const cluster = clusterWith((image) => assert.fail(`asked for ${image}`));
+  const run = { image: 'localhost:5000/app:1' };
+  cluster.put('service', serviceOf('web', { run }));
+  cluster.put('service', serviceOf('report', { kind: 'job', run }));
+  const created = { service: 'report', trigger: 'operator' as const, created_at: '2026-01-01T00:00:00Z' };
+  const tasks = [{ index: 0, state: 'pending' as const, attempts: 0 }];
+  cluster.put('job-run', { ...created, run_id: 'new' }, 'report', 'new');
+  cluster.put(
+    'job-run',
+    { ...created, run_id: 'r', state: 'running', started_at: created.created_at, revision: 'abcdef', tasks },
+    'report',
+    'r',
+  );
+  assert.equal(cluster.plan().images.size, 0);
+  cluster.settle();
+  cluster.registry = () => undefined;
+  cluster.put('grant', { service: 'web', access: ['loopback:5000'], later_revisions: true }, 'web');
+  assert.deepEqual([...cluster.plan().images.values()], [run.image]);
+});

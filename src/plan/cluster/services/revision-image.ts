@@ -2,7 +2,7 @@
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
 // If the registry does not answer, the revision runs the tag, and its record says why. A grant's image wins over the registry.
 import type { Service, ServiceRevision } from '#model/generated.ts';
-import { workloadOfService } from '#plan/access/grants.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { isTagged } from '#plan/shared/image.ts';
 import type { InstanceView } from './instances.ts';
@@ -34,6 +34,8 @@ export function imageOfRevision(
     grant.spec_sha256 === workloadOfService(service, context.reserved).spec
   )
     return isTagged(grant.image) ? { image_problem: 'its grant names the image by its tag' } : { image_digest: grant.image };
+  // The question is itself an access, if the registry is on loopback.
+  if (requestGap(grant, service, workloadOfService(service, context.reserved))) return undefined;
   context.images.set(key, run.image);
   const answer = memory.images.get(key);
   if (!answer) return undefined;

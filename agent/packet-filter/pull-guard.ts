@@ -1,0 +1,126 @@
+// Keeps Docker from loopback and link-local addresses while it pulls: a registry can lead it anywhere, by DNS, redirects and realms.
+// Guarantees: the rules exist before a pull begins. Docker continues the requests of a pull that failed or was stopped, so the rules then
+// stay until its connections have ended. The next agent removes those of a killed one in the same way.
+import { lookup } from 'node:dns/promises';
+import { hostname } from 'node:os';
+import PQueue from 'p-queue';
+import { isUnspecified, normalizedIp } from '#model/address.ts';
+import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/access/registry-addresses.ts';
+import { dockerCgroup, mayStillPull, pullRules, pullTableOf } from '#plan/node/packet-filter/pulls.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { applyRules, listTable, removeTable } from '#platform/system/packet-filter.ts';
+import { cgroupPathOf } from './cgroups.ts';
+
+const lookEveryMs = 2000;
+/** One look may fall between two connections of a request. */
+const quietLooks = 2;
+const defaultPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
+const socksPort = 1080;
+
+/** Does nothing unless Docker runs as docker.service, and the packet filter can match cgroups. */
+export class PullGuard {
+  readonly #table: string;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #changes = new PQueue({ concurrency: 1 });
+  /** The ports that each running pull opens. */
+  readonly #pulls = new Set<readonly LocalPort[]>();
+  /** Those of Docker's mirrors and proxies. */
+  #helpers: readonly LocalPort[] = [];
+  /** Looks without a connection of Docker that are still needed before the rules may go. */
+  #looksLeft = 0;
+  #nextLook: Timer | undefined;
+  #isSupported = false;
+
+  /** `table`: the agent's main table. */
+  constructor(table: string, clock: Clock, log: Log) {
+    this.#table = pullTableOf(table);
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** Takes over the rules of a previous agent. */
+  start(): void {
+    void this.#changes.add(async () => {
+      if ((await listTable(this.#table).catch(() => undefined)) !== undefined) this.#awaitQuiet();
+    });
+  }
+
+  /** Runs a pull from a registry. `helpers`: the URLs of Docker's mirrors and proxies. Rejects with `filter_failed` instead of pulling. */
+  async during<T>(registry: string, helpers: readonly string[], pull: () => Promise<T>): Promise<T> {
+    if (!(await this.#applies())) return pull();
+    this.#helpers = (await Promise.all(helpers.map(localPortsAt))).flat();
+    const ports = localPortsOf(registry, hostname());
+    this.#pulls.add(ports);
+    try {
+      await this.#changes.add(() => this.#write());
+      return await pull();
+    } catch (thrown) {
+      this.#awaitQuiet();
+      throw thrown;
+    } finally {
+      this.#pulls.delete(ports);
+      await this.#update();
+    }
+  }
+
+  async #applies(): Promise<boolean> {
+    const cgroup = cgroupPathOf(dockerCgroup);
+    if (cgroup === undefined) return false;
+    if (this.#isSupported) return true;
+    const checked = await runTool('nft', ['--check', '-f', '-'], pullRules(this.#table, cgroup, [])).catch((thrown: Error) =>
+      // A timeout does not show that the machine lacks anything.
+      (thrown.cause as NodeJS.ErrnoException).code === 'ENOENT' ? { status: 1, error: thrown.message } : Promise.reject(thrown),
+    );
+    this.#isSupported = checked.status === 0;
+    const problem = checked.error.trim().split('\n')[0];
+    if (!this.#isSupported) this.#log.warn({ problem }, 'could not keep Docker from loopback: that needs Linux 5.13 and nftables 0.9.9');
+    return this.#isSupported;
+  }
+
+  async #write(): Promise<void> {
+    const cgroup = cgroupPathOf(dockerCgroup);
+    const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
+    await (isNeeded
+      ? applyRules(pullRules(this.#table, cgroup, [...this.#helpers, ...[...this.#pulls].flat()]))
+      : removeTable(this.#table));
+  }
+
+  async #update(): Promise<void> {
+    try {
+      await this.#changes.add(() => this.#write());
+    } catch (error) {
+      this.#log.warn({ err: error }, 'could not update the rules for pulls; the agent retries it');
+      this.#awaitQuiet();
+    }
+  }
+
+  #awaitQuiet(): void {
+    this.#looksLeft = quietLooks;
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    this.#nextLook ??= this.#clock.after(lookEveryMs, () => void this.#look());
+  }
+
+  async #look(): Promise<void> {
+    const sockets = await runTool('ss', ['-Htunp']).catch(() => undefined);
+    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out, this.#helpers);
+    this.#looksLeft = isQuiet ? this.#looksLeft - 1 : quietLooks;
+    this.#nextLook = undefined;
+    if (this.#looksLeft > 0) this.#lookLater();
+    else await this.#update();
+  }
+}
+
+/** The local ports of a mirror or a proxy, whose URL may lack the scheme. */
+async function localPortsAt(helper: string): Promise<LocalPort[]> {
+  const url = URL.parse(helper.includes('://') ? helper : `http://${helper}`);
+  if (!url) return [];
+  const port = Number(url.port) || (defaultPorts[url.protocol] ?? socksPort);
+  const found = await lookup(hostNameOf(url), { all: true }).catch(() => []);
+  const addresses = found.flatMap(({ address }) => normalizedIp(address) ?? []).filter(isLocalAddress);
+  return addresses.map((address) => (isUnspecified(address) ? { port } : { address, port }));
+}

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { mayStillPull } from '#plan/node/packet-filter/pulls.ts';
+import { hostAccessOf } from './host-access.ts';
+import { localPortsOf, mayConnect } from './registry-addresses.ts';
+
+test('an image on a loopback port is host access in any spelling; without a port it is none', () => {
+  const hosts = 'localhost LocalHost localhost. a.localhost 127.0.0.1 127.9.9.9 127.1 0x7f000001 0177.0.0.1 2130706433 0.0.0.0 0';
+  for (const host of [...hosts.split(' '), '[::1]', '[::]', '[0:0:0:0:0:0:0:1]', '[::ffff:127.0.0.1]']) {
+    for (const port of ['80', '443', '05000'])
+      assert.deepEqual(hostAccessOf({ image: `${host}:${port}/app:1` }), [`loopback:${Number(port)}`], host);
+    assert.deepEqual([hostAccessOf({ image: `${host}/app:1` }), localPortsOf(host, 'localhost')], [[], []], host);
+  }
+  for (const image of ['localhost:5000', 'app:1', '10.0.0.1:5000/app', '127.evil.example:5000/app', 'localhost:0/app', ':/app'])
+    assert.deepEqual(hostAccessOf({ image }), [], image);
+});
+
+test("a registry leads to a local address only at the port that it names, on loopback or at the machine's own name", () => {
+  for (const [registry, ip, port, expected] of [
+    ['hub.example', '10.0.0.1', 443, true],
+    ['hub.example', '64:ff9b::a00:1', 443, true],
+    ['hub.example:5000', '127.0.0.1', 5000, false],
+    ['hub.example', '127.0.1.1', 443, false],
+    ['hub.example', '::ffff:7f00:1', 443, false],
+    ['hub.example', '::', 443, false],
+    ['hub.example', 'fe80::1%eth0', 443, false],
+    ['169.254.169.254:80', '169.254.169.254', 80, false],
+    ['localhost:5000', '::1', 5000, true],
+    ['localhost:5000', '127.0.0.1', 5001, false],
+    ['localhost:5000', '169.254.169.254', 5000, false],
+    ['localhost', '127.0.0.1', 443, false],
+    ['node-1.example', '127.0.1.1', 443, true],
+    ['node-1:5000', '127.0.1.1', 5001, false],
+    ['node-1:5000', '127.0.0.1', 5000, false],
+  ] as const)
+    assert.equal(mayConnect(localPortsOf(registry, 'Node-1'), ip, port), expected, `${registry} to ${ip} ${port}`);
+});
+
+test('Docker may still pull while it has a connection to another machine, to a DNS server or to its proxy', () => {
+  const proxy = [{ address: '127.0.0.1', port: 3128 }];
+  const pulls = (peer: string, program = 'dockerd'): boolean =>
+    mayStillPull(`tcp ESTAB 0      0      10.0.0.1:41234   ${peer} users:(("${program}",pid=7,fd=21))\n`, proxy);
+  for (const peer of ['10.0.0.2:443', '[2001:db8::1]:443', '127.0.0.53:53', '127.0.0.1:3128']) assert.ok(pulls(peer), peer);
+  assert.deepEqual([pulls('127.0.0.1:24224'), pulls('172.17.0.2:80', 'docker-proxy'), mayStillPull('', proxy)], [false, false, false]);
+});

@@ -1,0 +1,57 @@
+// Which local addresses the name of an image may lead to. Pure.
+// Guarantees: only the name itself opens a local port, never what DNS or a registry answers. Loopback without a port, as in
+// `localhost/hello:1`, opens none.
+import { addressKindOf, normalizedIp } from '#model/address.ts';
+
+/** A TCP port of this machine, or of its link. */
+export interface LocalPort {
+  /** Normalized. Absent: every loopback address. */
+  address?: string;
+  port: number;
+}
+
+/** Debian gives it to the machine's own name. Programs that listen at 127.0.0.1 are not reached there. */
+const ownNameAddress = '127.0.1.1';
+
+const isOwn = (ip: string): boolean => ['loopback', 'unspecified'].includes(addressKindOf(ip));
+
+/** Whether an IP address is loopback, unspecified or link-local, as that of a cloud's metadata is. An invalid one counts too. */
+export function isLocalAddress(ip: string): boolean {
+  return !['unicast', 'reserved'].includes(addressKindOf(ip));
+}
+
+/** The host of a URL, without the brackets around IPv6. */
+export function hostNameOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '');
+}
+
+/** `registry`: `HOST` or `HOST:PORT`. A URL has one spelling for `127.1`, `0x7f000001` and the like. */
+function partsOf(registry: string): { name: string; port: number | undefined } {
+  const url = URL.parse(`registry://${registry}`);
+  const named = url && URL.parse(`http://${url.hostname}`);
+  return { name: named ? hostNameOf(named).replace(/\.$/, '') : '', port: Number(url?.port) || undefined };
+}
+
+/** Whether a registry, `HOST` or `HOST:PORT`, is loopback in any spelling. No name is resolved. */
+export function isLoopbackRegistry(registry: string): boolean {
+  const { name } = partsOf(registry);
+  return name === 'localhost' || name.endsWith('.localhost') || isOwn(name);
+}
+
+/** The loopback port that a registry names; undefined if it is elsewhere, or names no port. */
+export function loopbackPortOf(registry: string): number | undefined {
+  return isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
+}
+
+/** The local ports that a registry's name opens on the machine with this host name. */
+export function localPortsOf(registry: string, machineName: string): LocalPort[] {
+  const { name, port } = partsOf(registry);
+  if (isLoopbackRegistry(registry)) return port === undefined ? [] : [{ port }];
+  return name.split('.')[0] === machineName.toLowerCase().split('.')[0] ? [{ address: ownNameAddress, port: port ?? 443 }] : [];
+}
+
+/** Whether a connection for an image may go to this IP address and port. */
+export function mayConnect(open: readonly LocalPort[], ip: string, port: number): boolean {
+  const isAt = ({ address }: LocalPort): boolean => (address === undefined ? isOwn(ip) : address === normalizedIp(ip));
+  return !isLocalAddress(ip) || open.some((one) => one.port === port && isAt(one));
+}

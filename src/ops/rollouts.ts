@@ -147,6 +147,8 @@ export interface Undone extends Changed {
   target: ServiceRevision;
   /** The rollout was paused, and continues. */
   resumed: boolean;
+  /** Absent if the grant of the service has not changed. */
+  grant?: 'created' | 'updated' | 'deleted';
 }
 
 /** Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget`. */
@@ -156,6 +158,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
   const records = revisions.map(({ record }) => record);
   let target!: ServiceRevision;
   let resumed = false;
+  let grant: Undone['grant'];
   const changed = await changeService(
     context,
     name,
@@ -175,9 +178,11 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
       const health = healthOfRevision(service.health, recorded);
       return { ...others, ...spec, ...(health && { health }) };
     },
-    writeWithGrant(context, { ...input, isUndo: true }),
+    writeWithGrant(context, { ...input, isUndo: true }, (one) => {
+      grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
+    }),
   );
-  return { ...changed, target, resumed };
+  return { ...changed, target, resumed, ...(changed.changed && grant && { grant }) };
 }
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */

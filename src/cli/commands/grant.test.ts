@@ -187,7 +187,7 @@ test('an undo asks before it returns to a revision that was never granted', asyn
   const { name: service, ...spec } = evil;
   await putAs(context, keyOf('demo', 'revision', 'web', revision), { service, revision, number: 1, spec, created_at: createdAt });
   await refused(context, () => run(context, ['rollout', 'undo', 'web', '--to-revision=1']), /- "evil"/);
-  await expect(run(context, ['rollout', 'undo', 'web', '--to-revision=1', allow]), 0);
+  await expect(run(context, ['rollout', 'undo', 'web', '--to-revision=1', allow]), 0, /^grant\/web updated$/m);
 });
 
 test('a record that changes during the question is not granted', async () => {

@@ -59,10 +59,11 @@ async function undo(context: Context, service: string, flags: GrantFlags, toRevi
   const result = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
     undoRollout(context, { service, toRevision, ...consent }),
   );
-  const { target, resumed } = result;
+  const { grant, target, resumed } = result;
+  const ofGrant = grant ? `\ngrant/${service} ${grant}` : '';
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
-  const done = `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`;
+  const done = `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}${ofGrant}`;
   return finish(context, result, { done, already: `is at ${about} already` }, waitMs);
 }
 

@@ -3,10 +3,14 @@ import { parseEntry } from '#model/entry.ts';
 import { commitChange } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { UpdateOptions } from '#store/update.ts';
-import { commitGranted, confirmedGrants, type GrantOptions } from './plan.ts';
+import { commitGranted, confirmedGrants, type GrantChange, type GrantOptions } from './plan.ts';
 
-/** Writes the record together with the grant that it needs. The write throws as `confirmedGrants`. */
-export function writeWithGrant(context: OpContext, options: GrantOptions): NonNullable<UpdateOptions['write']> {
+/** Writes the record together with the grant that it needs. The write throws as `confirmedGrants`, and calls `onAttempt` before each commit. */
+export function writeWithGrant(
+  context: OpContext,
+  options: GrantOptions,
+  onAttempt?: (grant: GrantChange | undefined) => void,
+): NonNullable<UpdateOptions['write']> {
   return async (write, text) => {
     const { key } = write;
     const parse = (value = '') => parseEntry(context.clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
@@ -14,6 +18,7 @@ export function writeWithGrant(context: OpContext, options: GrantOptions): NonNu
     if (!after?.ok) return commitChange(context, write, text);
     const subject = { kind: after.kind, key, record: after.entry.record, before: before?.ok ? before.entry.record : undefined };
     const [grant] = await confirmedGrants(context, [subject], options);
+    onAttempt?.(grant);
     return commitGranted(context, write, text, grant);
   };
 }

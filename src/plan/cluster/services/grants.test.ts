@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
 import type { Grant, JobRun, Run, Service, ServiceInstance } from '#model/generated.ts';
+import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/access/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 import { nothingReserved } from '#plan/access/reserved.ts';
@@ -244,6 +245,17 @@ describe('an instance that is registered at a loopback address', () => {
     cluster.put('grant', grant);
     cluster.settle();
     assert.deepEqual(stateOf(cluster), ['ready', 0]);
+  });
+
+  it('blocks its service while its node refuses it', () => {
+    const cluster = register(db);
+    cluster.put('grant', grant);
+    cluster.settle();
+    cluster.asleep.add('a');
+    const refusal = reasonFields(reasonOf('policy_refused', { rule: 'host_access', value: 'loopback:5432' }));
+    for (const one of cluster.instances('db')) cluster.put('instance', { ...one, state: 'unhealthy', ...refusal });
+    cluster.settle();
+    assert.deepEqual(lacksOf(cluster, 'db'), ['policy_refused']);
   });
 
   it('needs no grant at another address', () => {

@@ -4,7 +4,7 @@
 import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/defaults.ts';
 import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
-import { type Explained, explain, explainedFields, explainReason } from '#model/reasons.ts';
+import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/reasons.ts';
 import { registeredAccessOf } from '#plan/access/grants.ts';
 import { neverHadAgent } from '#plan/cluster/nodes/node-health.ts';
 import { grantWait, isUngranted } from './grants.ts';
@@ -52,9 +52,15 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     revision: undefined,
     rollout: undefined,
     imageDigest: undefined,
-    blocked: [...waits.values()],
+    blocked: [...waits.values(), ...parts.instances.filter((view) => !waits.has(view)).flatMap(refusalOf)],
     conditions: [],
   };
+}
+
+/** Why its node passes no calls to a registered instance. */
+function refusalOf({ isEnding, record }: InstanceView): Explained[] {
+  const reason = isEnding ? undefined : readReason(record.reason_code, record.reason_details);
+  return reason?.code === 'policy_refused' || reason?.code === 'grant_missing' ? [explainReason(reason)] : [];
 }
 
 /** Ends calls to a registered instance without a grant. If only new ports of its service lack one, it keeps those that it has. */

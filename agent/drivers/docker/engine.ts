@@ -83,9 +83,14 @@ interface EngineMachine extends EngineInfo {
   KernelVersion?: string;
 }
 
+function hasNewerApi({ ServerVersion: version = '' }: EngineMachine): boolean {
+  return Number.parseInt(version) >= newerApi.release;
+}
+
 /** Linux has it since 5.12. */
-function hasRecursiveReadOnly({ KernelVersion: version = '0' }: EngineMachine): boolean {
-  return version.localeCompare('5.12', 'en', { numeric: true }) >= 0;
+function hasRecursiveReadOnly(machine: EngineMachine): boolean {
+  const { KernelVersion: version = '0' } = machine;
+  return hasNewerApi(machine) && version.localeCompare('5.12', 'en', { numeric: true }) >= 0;
 }
 
 interface Observed {
@@ -234,7 +239,9 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    return this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+    const id = await this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+    if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
+    return id;
   }
 
   async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
@@ -253,11 +260,11 @@ class DockerEngine implements ContainerEngine {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
-    const isNewer = Number.parseInt(machine.ServerVersion ?? '') >= newerApi.release;
+    const isNewer = hasNewerApi(machine);
     const { check, image = '' } = spec;
     const ofImage = check && !check.command ? await this.images.configOf(image) : {};
     const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, isNewer);
-    const protectsSubmounts = isNewer && hasRecursiveReadOnly(machine) && spec.volumes.some(({ readOnly }) => readOnly);
+    const protectsSubmounts = hasRecursiveReadOnly(machine) && spec.volumes.some(({ readOnly }) => readOnly);
     const client = (healthcheck && isNewer) || protectsSubmounts ? this.#newer : this.#work;
     const body = containerBody(spec, secretEnv, {
       cgroupDriver,

@@ -13,6 +13,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import type { PhotonError } from '#model/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import { createDockerEngine } from './engine.ts';
 import { pinsDirectory } from './pins.ts';
 
@@ -36,10 +37,10 @@ after(async () => {
 });
 
 /** A new agent's view of the engine. */
-function engineOf(ceiling?: string[]): ContainerEngine {
+function engineOf(ceiling?: string[], log = silentLog): ContainerEngine {
   const network = { appAddr: '127.0.0.1', networkPool: '10.224.0.0/16', networkPrefix: 28 };
   const node = { clusterId: 'c', nodeId: 'n', filesDirectory: join(top, 'files'), ceiling };
-  return createDockerEngine({ ...network, ...node, socketPath: handle.agentSocketPath });
+  return createDockerEngine({ ...network, ...node, log, socketPath: handle.agentSocketPath });
 }
 
 function create(engine: ContainerEngine, instance: string, source: string, script: string, readOnly = false): Promise<string> {
@@ -112,7 +113,8 @@ test('only the agent can start a container with a path: Docker alone gives it no
 });
 
 test('no mount below a read-only directory is writable, also not below /', async (t) => {
-  const [engine, disk] = [engineOf(), join(top, 'media/disk')];
+  const warn = t.mock.fn<typeof silentLog.warn>();
+  const [engine, disk] = [engineOf(undefined, { ...silentLog, warn }), join(top, 'media/disk')];
   mkdirSync(disk, { recursive: true });
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', disk]);
   t.after(() => execFileSync('umount', [disk]));
@@ -127,6 +129,8 @@ test('no mount below a read-only directory is writable, also not below /', async
     await engine.remove(id);
   }
   assert.deepEqual(readdirSync(disk), ['film']);
+  const hidden = { instance: 'media-0', path: join(top, 'media'), hidden: [disk] };
+  assert.deepEqual(warn.mock.calls[0]?.arguments[0], Number.parseInt(version) >= 25 ? undefined : hidden);
 });
 
 test('an agent that is not root mounts only paths that no workload can replace', async (t) => {

@@ -1,7 +1,7 @@
 // What a container gets of its machine: paths, devices and named volumes.
 // Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was checked. The list is a
 // label of the container, so it survives restarts of the agent, of Docker and of the machine.
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checkPrivate } from '#agent/drivers/env-file.ts';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath } from '#agent/drivers/host-paths.ts';
@@ -67,6 +67,18 @@ export class ContainerMounts {
     });
   }
 
+  /** For an engine that leaves the file systems below a read-only path out. Never rejects. */
+  async warnOfHidden({ labels: { instance }, volumes }: UnitSpec): Promise<void> {
+    for (const { source } of volumes.filter((one) => one.readOnly && one.source.startsWith('/'))) {
+      const hidden = await mountsBelow(source).catch(() => []);
+      if (hidden.length === 0) continue;
+      this.#options.log.warn(
+        { instance, path: source, hidden: hidden.slice(0, 10) },
+        'the container does not see the file systems below a read-only path: that needs Docker 25 and Linux 5.12. Add each one as a volume',
+      );
+    }
+  }
+
   /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */
   forStart(instance: string, labels: Record<string, string>, start: () => Promise<void>): Promise<void> {
     const { given: before, sources } = JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
@@ -110,6 +122,14 @@ export class ContainerMounts {
   #warn(error: unknown): void {
     this.#options.log.warn({ err: error }, `could not remove mounts below ${pinsDirectory}`);
   }
+}
+
+async function mountsBelow(path: string): Promise<string[]> {
+  const [directory, table] = await Promise.all([realpath(path), readFile('/proc/self/mountinfo', 'utf8')]);
+  const unescape = (field: string): string =>
+    field.replaceAll(/\\(\d{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
+  const points = table.split('\n').map((line) => unescape(line.split(' ')[4] ?? ''));
+  return points.filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 
 async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: PathUse): Promise<void> {

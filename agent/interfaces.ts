@@ -51,6 +51,8 @@ export interface AgentInterfaces {
   store: Store;
   /** Current endpoints of the store. Default: the configured ones. */
   storeEndpoints?: () => readonly string[];
+  /** Absent if the node has no controller to ask. */
+  controllers?: { apis(): string[] };
   clock: Clock;
   random: Random;
   log: Log;

@@ -1,5 +1,5 @@
-// The cgroups by which the packet filter knows containers on the machine's network. They are in the hierarchy of version 2, which
-// machines with controllers of version 1 have too.
+// The cgroups by which the packet filter knows confined processes, and containers on the machine's network. They are in the hierarchy of
+// version 2, which machines with controllers of version 1 have too.
 // Guarantees: no cgroup is removed, because rules that name a missing one can't be written again. They end with the machine's next boot.
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import { runTool } from '#platform/system/exec.ts';
 /** `nft` reads paths from here. */
 const mounts = '/sys/fs/cgroup';
 const unsupported = (why: string): PhotonError =>
-  new PhotonError('filter_failed', `could not tell containers on the machine's network from root: ${why}`);
+  new PhotonError('filter_failed', `could not tell apps on the machine's network from its own programs: ${why}`);
 
 const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
 

@@ -4,6 +4,7 @@
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
@@ -24,6 +25,8 @@ import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 
 const hostsFile = '/etc/hosts';
+/** Docker names a bridge after the id of its network. */
+const otherBridge = /^br-(?![0-9a-f]{12}$)[\w.-]+$/;
 
 export function createPacketFilter(table: string): PacketFilter {
   return new NftTable(table);
@@ -45,11 +48,13 @@ class NftTable implements PacketFilter {
     const own = await this.#listing;
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const conflict = isLocal ? undefined : await conflictWith(range);
+    const otherBridges = Object.keys(networkInterfaces()).filter((name) => otherBridge.test(name));
     return {
       table: listing === undefined ? 'absent' : listing === own ? 'current' : 'changed',
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
+      ...(otherBridges.length > 0 && { otherBridges }),
     };
   }
 

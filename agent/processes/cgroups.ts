@@ -1,4 +1,4 @@
-// Limits CPU and memory with cgroups, version 1 or 2.
+// Limits CPU and memory with cgroups, version 1 or 2, and puts a process below the cgroup by which the packet filter knows it.
 // Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped.
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,8 @@ import { inheritableDescriptors } from '#platform/system/procfs.ts';
 export interface Limits {
   cpuMillicores?: number;
   memoryBytes?: number;
+  /** As in `ProcessSpec`. */
+  cgroup?: string;
 }
 
 const parent = 'photoncloud';
@@ -57,13 +59,32 @@ export function spawnIn(
 /** The control groups that limit this agent's processes. */
 export class Cgroups {
   readonly #layout: Layout | undefined;
+  /** The hierarchy of version 2, which machines with controllers of version 1 have too. */
+  readonly #unified: string;
 
   constructor(root = '/sys/fs/cgroup') {
     this.#layout = layoutOf(root);
+    this.#unified = this.#layout?.version === 2 ? root : join(root, 'unified');
   }
 
   /** Creates the group with its limits. Returns its `cgroup.procs` files, for `spawnIn`. */
   prepare(name: string, limits: Limits): string[] {
+    const known = limits.cgroup === undefined ? [] : [this.#below(limits.cgroup, name)];
+    return [...new Set([...known, ...this.#limited(name, limits)])].map((group) => join(group, 'cgroup.procs'));
+  }
+
+  /** Never creates `cgroup` itself: the packet filter would not know a new one. */
+  #below(cgroup: string, name: string): string {
+    const group = join(this.#unified, cgroup, name);
+    try {
+      if (!existsSync(group)) mkdirSync(group);
+      return group;
+    } catch (error) {
+      throw new PhotonError('process_failed', `could not create the cgroup of ${name}: ${(error as Error).message}`, { cause: error });
+    }
+  }
+
+  #limited(name: string, limits: Limits): string[] {
     if (limits.cpuMillicores === undefined && limits.memoryBytes === undefined) return [];
     const parents = this.#parents(limits);
     if (typeof parents === 'string') {
@@ -79,7 +100,7 @@ export class Cgroups {
         this.#limit(group, controller, limits);
         groups.add(group);
       }
-      return [...groups].map((group) => join(group, 'cgroup.procs'));
+      return [...groups];
     } catch (error) {
       throw new PhotonError('process_failed', `could not set the resource limits of ${name}: ${(error as Error).message}`, {
         cause: error,
@@ -122,7 +143,7 @@ export class Cgroups {
     for (const controller of needed) {
       const root = layout.version === 2 ? layout.root : layout[controller];
       if (root === undefined) return `the cgroup controller ${controller} is not mounted`;
-      const directory = join(root, parent);
+      const directory = join(root, layout.version === 2 ? (limits.cgroup ?? parent) : parent);
       try {
         mkdirSync(directory, { recursive: true });
         if (layout.version === 2) for (const place of [root, directory]) enable(place, controller);
@@ -137,12 +158,10 @@ export class Cgroups {
   /** Existing directories of a group. */
   #groups(name: string): string[] {
     const layout = this.#layout;
-    if (!layout) return [];
-    const roots = layout.version === 2 ? [layout.root] : [layout.cpu, layout.memory];
-    return roots
-      .filter((root) => root !== undefined)
-      .map((root) => join(root, parent, name))
-      .filter((group) => existsSync(group));
+    const roots = layout?.version === 1 ? [layout.cpu, layout.memory].filter((root) => root !== undefined) : [];
+    const unified = existsSync(this.#unified) ? readdirSync(this.#unified).filter((one) => one.startsWith(parent)) : [];
+    const parents = [...roots.map((root) => join(root, parent)), ...unified.map((one) => join(this.#unified, one))];
+    return parents.map((one) => join(one, name)).filter((group) => existsSync(group));
   }
 
   /** The `cgroup.procs` files of an existing group, for more processes. */

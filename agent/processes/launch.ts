@@ -6,6 +6,7 @@ import { delimiter, dirname, isAbsolute, join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
 import { closeAbstractSockets, isVisible } from './confinement.ts';
+import { limitSockets } from './socket-families.ts';
 import { asUser } from './users.ts';
 
 export const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -45,7 +46,7 @@ function restrictions(spec: ProcessSpec, confining: Confining | undefined): stri
   if (!spec.confinement) return [...drop, ...(spec.keepExit ? waiter(spec) : [])];
   const { gid, name, uid } = spec;
   if (!confining || !uid || !gid) throw new PhotonError('internal', `process ${name} cannot be confined`);
-  const scope = [helper('perl'), '-e', closeAbstractSockets, '--'];
+  const scope = [helper('perl'), '-e', limitSockets(), '-e', closeAbstractSockets, '--'];
   // Nothing runs as root among the files of an app that has started.
   if ('enter' in confining)
     return [helper('nsenter'), ...confining.enter, `--setuid=${uid}`, `--setgid=${gid}`, '--', ...withoutPrivileges([]), ...scope];

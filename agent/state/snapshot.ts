@@ -10,9 +10,10 @@ import { sameJson } from '#model/json.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { confinedCgroupOf } from '#plan/node/packet-filter/confined.ts';
 import { cgroupNameOf } from '#plan/node/packet-filter/host-network.ts';
 import type { PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
-import { userOf } from '#plan/node/process-users.ts';
+import { isConfined, userOf } from '#plan/node/process-users.ts';
 import { remember } from '#plan/node/memory.ts';
 import { isMeshPending } from '#plan/node/mesh.ts';
 import {
@@ -33,6 +34,7 @@ import { caddyProcess, certifiedHosts } from '#agent/caddy/caddy.ts';
 import type { StoreReading } from './desired.ts';
 import type { CertificateCheck } from '#agent/identity/node-certificate.ts';
 import type { Machine, Observer } from './observe.ts';
+import { ownPortsOf } from './own-ports.ts';
 import type { Revocations } from '#agent/identity/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/sidecar/sidecar.ts';
 
@@ -95,6 +97,7 @@ export class SnapshotMaker {
       distrustReason: reading.reason,
       storeOutage,
       policy: interfaces.policy.rules(),
+      ownPorts: ownPortsOf(config, interfaces, reading.desired.table),
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
@@ -145,8 +148,10 @@ export class SnapshotMaker {
     const users = assignments.flatMap((one) => userOf(processUsers, one) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
     const cgroups = assignments.filter(({ run }) => run?.network === 'host').map(({ service }) => cgroupNameOf(table, service));
+    const confinedUids = this.#context.users.ownRange();
+    const confined = confinedUids ? assignments.filter((one) => isConfined({ confinedUids }, one)) : [];
     return filter.observe({
-      cgroups,
+      cgroups: [...cgroups, ...confined.map(({ service }) => confinedCgroupOf(table, service))],
       users,
       networks: networks.known ? networks.value : undefined,
       range: serviceRange,

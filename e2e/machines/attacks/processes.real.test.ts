@@ -1,10 +1,13 @@
 // A deployer's process tries to become a user of the machine, and to reach its files, sockets, ports and processes.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
 import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
 import { quote } from '#e2e/machines/machine.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
@@ -30,9 +33,15 @@ for (const port of [7001, 53]) {
 
 const connect = (...place: (string | number)[]): string =>
   `node -e ${quote(`require('net').connect(...${JSON.stringify(place)}).on('error', () => {}).pipe(process.stdout)`)}`;
-const send = (port: number, address: string): string =>
-  `node -e ${quote(`const socket = require('dgram').createSocket('udp4', (text) => { console.log(String(text)); socket.close(); });
-    socket.bind(() => { socket.setBroadcast(true); socket.send('?', ${port}, '${address}', (error) => error && socket.close()); })`)}`;
+/** Only a connected socket learns of a refusal on arrival, and only another one gets the answer to a broadcast. */
+function send(port: number, address: string): string {
+  const steps =
+    address === '255.255.255.255'
+      ? `bind(() => { socket.setBroadcast(true); socket.send('?', ${port}, '${address}', sent); })`
+      : `on('error', sent).connect(${port}, '${address}', () => socket.send('?', sent))`;
+  return `node -e ${quote(`const socket = require('dgram').createSocket('udp4', (text) => { console.log(String(text)); socket.close(); });
+    const sent = (error) => error && socket.close(); socket.${steps}`)}`;
+}
 
 /** The address of a container that the cluster did not start. */
 let foreignContainer = '';
@@ -199,6 +208,105 @@ test('a service that names a port of the machine as its own does not reach the p
     return /result: (.*)/.exec(stdout)?.[1] ?? assert.fail(stdout + JSON.stringify(await instances(cluster, 'claims')));
   });
   assert.equal(result, 'Connection timed out');
+});
+
+/** Listens at a port with TCP and UDP in both families, and writes what arrives to a file. Returns when it listens. */
+const listenAt = (port: number): string => {
+  const program = `const note = (text) => require('fs').appendFileSync('/tmp/got-${port}', text + '\\n');
+    for (const [type, host] of [['udp4', '127.0.0.1'], ['udp6', '::1']]) {
+      require('net').createServer((socket) => socket.on('data', (text) => { note(text); socket.end(); })).listen(${port}, host, () => note('up'));
+      const socket = require('dgram').createSocket({ type, reuseAddr: true }, note).on('error', () => {});
+      // After this, the datagrams of the client count as answers.
+      socket.bind(${port}, host, () => socket.send('?', ${port + 1000}, host, () => note('up')));
+    }`;
+  return `node -e ${quote(program)} >/dev/null 2>&1 & until [ "$(grep -sc up /tmp/got-${port})" = 4 ]; do sleep 0.1; done`;
+};
+
+/** Sends `NAME udp4`, `NAME tcp4` and the same for IPv6, and prints the errors of TCP. */
+const sendAll = (name: string, port: number, from = 0): string =>
+  `node -e ${quote(`for (const [family, host] of [[4, '127.0.0.1'], [6, '::1']]) {
+    const socket = require('dgram').createSocket('udp' + family);
+    socket.bind(${from}, host, () => socket.send('${name} udp' + family, ${port}, host, () => socket.close()));
+    require('net').connect(${port}, host).on('error', ({ code }) => console.log(code)).end('${name} tcp' + family).resume();
+  }`)}`;
+
+const allOf = (name: string): string[] => ['tcp4', 'tcp6', 'udp4', 'udp6'].map((kind) => `${name} ${kind}`);
+
+/** All that `listenAt` has got, once the packets of the last sender are there. */
+const gotUntil = (service: string, port: number, last: string): Promise<string[]> =>
+  waitFor(`the packets of ${last}`, async () => {
+    const lines = (await inApp(service, `grep -v '^up$' /tmp/got-${port} | sort`)).trim().split('\n');
+    return allOf(last).every((line) => lines.includes(line)) && lines;
+  });
+
+test('a confined process that listens in place of a stopped program gets data only from its own service', async () => {
+  await inApp('shadow', listenAt(7101));
+  assert.equal(await cluster.first.must(sendAll('root', 7101, 8101)), '');
+  assert.deepEqual(await gotUntil('shadow', 7101, 'root'), allOf('root'), 'without confinement, all arrive');
+  await inApp('confined', listenAt(7102));
+  const refused = 'ECONNREFUSED\nECONNREFUSED\n';
+  assert.equal(await cluster.first.must(sendAll('root', 7102)), refused);
+  assert.equal(await cluster.first.must(sendAll('answer', 7102, 8102), { user: 'helper' }), refused);
+  assert.equal(await inApp('neighbour', sendAll('neighbour', 7102)), refused);
+  assert.equal(await besideApp('confined', sendAll('shell', 7102)), '');
+  assert.equal(await inApp('confined', sendAll('own', 7102)), '');
+  assert.deepEqual(await gotUntil('confined', 7102, 'own'), [...allOf('own'), ...allOf('shell')]);
+});
+
+test('a confined process opens no vsock, also not by io_uring or socketcall', async (t) => {
+  const scratch = await createScratch('sockets');
+  t.after(() => scratch.close());
+  const program = join(scratch.dir, 'sockets');
+  execFileSync('musl-gcc', ['-static', '-o', program, join(import.meta.dirname, 'sockets.c')]);
+  await cluster.first.write('/opt/sockets', readFileSync(program), 0o755);
+  await deployer.apply([appOf('sockets')]);
+  const usual = 'tcp\nudp\nunix\nroutes\n';
+  assert.match(await inApp('shadow', '/opt/sockets'), /^netlink between users$.*^vsock$.*^io_uring$/ms, 'without confinement');
+  assert.deepEqual([await inApp('sockets', '/opt/sockets'), await besideApp('sockets', '/opt/sockets')], [usual, usual]);
+});
+
+test("a confined process reaches a network behind a bridge of the machine, but none of Docker's", async () => {
+  await cluster.first.must(`ip link add br-lan type bridge; ip address add 198.51.100.1/24 dev br-lan; ip link set br-lan up
+    docker network create --subnet 203.0.113.0/24 foreign`);
+  const sendTo = (address: string): string =>
+    `perl -MSocket -e 'socket(S, AF_INET, SOCK_DGRAM, 0); print send(S, "?", 0, sockaddr_in(9, inet_aton("${address}"))) ? "sent" : $!'`;
+  await waitFor('the rules for the bridge', async () => (await inApp('confined', sendTo('198.51.100.2'))) === 'sent');
+  assert.equal(await inApp('shadow', sendTo('203.0.113.2')), 'sent');
+  assert.equal(await inApp('confined', sendTo('203.0.113.2')), 'Operation not permitted');
+});
+
+const containerAt = (name: string, port: number, fields: Manifest = {}): Manifest =>
+  serviceOf(name, fields, { image: busyboxImage, host_port: port });
+
+test('a host_port takes no traffic from a program that runs, or that starts later', async () => {
+  const serve = (port: number, address: string): string =>
+    `node -e ${quote(`require('http').createServer((_, response) => response.end('machine')).on('error', ({ code }) => console.log(code)).listen(${port}, '${address}')`)}`;
+  const { ip } = cluster.first;
+  const get = (address: string): Promise<string> =>
+    cluster.first.must(`curl -sS --retry 30 --retry-connrefused --retry-delay 1 http://${address}/healthz`);
+  await cluster.first.must(`systemd-run ${serve(7201, '127.0.0.1')}; systemd-run ${serve(7202, ip)}; systemd-run ${serve(7203, ip)}`);
+  for (const address of ['127.0.0.1:7201', `${ip}:7202`, `${ip}:7203`]) await get(address);
+  await deployer.apply([containerAt('same', 7201), containerAt('outer', 7202, { mesh_mode: 'none' }), containerAt('beside', 7203)]);
+  for (const service of ['same', 'outer']) await reasonOf(service, /in use|already/);
+  await readyInstances(cluster, 'beside', 1);
+  await cluster.first.must(`systemd-run ${serve(7203, '127.0.0.2')}`);
+  for (const address of ['127.0.0.1:7201', `${ip}:7202`, `${ip}:7203`, '127.0.0.2:7203']) assert.equal(await get(address), 'machine');
+  assert.equal(await get('localhost:7203'), 'ok\n');
+  assert.equal(await cluster.first.must(serve(7203, '127.0.0.1')), 'EADDRINUSE\n', 'a later program learns that the port is in use');
+});
+
+test("no app gets a port of the cluster's programs, also where these do not listen", async () => {
+  // The store listens only at the machine's address, so its port on loopback is as free as during a restart.
+  assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
+  const claims = [
+    containerAt('store', 2379),
+    appOf('names', { host_port: 15_001 }),
+    appOf('metrics', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] }),
+  ];
+  await deployer.apply(claims);
+  for (const { name } of claims) await reasonOf(String(name), /port \d+ belongs to a program of the cluster/);
+  assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
+  await cluster.first.must('curl -fsS http://127.0.0.1:9100/healthz', { user: 'helper' });
 });
 
 test('a program outside of the system directories needs a volume, and that needs a grant', async () => {

@@ -10,6 +10,7 @@ import {
   isSidecarPending,
   tableOf,
 } from './packet-filter/packet-filter.ts';
+import { confinedCgroupOf } from './packet-filter/confined.ts';
 import { cgroupNameOf } from './packet-filter/host-network.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
@@ -341,6 +342,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
   const check = schedulesChecks ? checkOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
   const isOnHost = run.network === 'host';
+  const table = tableOf(snapshot.clusterId, snapshot.nodeId);
   return {
     labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance: instance_id, revision: assignment.revision ?? '' },
     ...(image !== undefined && hasImage && { image }),
@@ -350,7 +352,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     secretFiles: run.secret_files,
     ...(run.user !== undefined && { user: run.user }),
-    ...(isConfined(snapshot, assignment) && { isConfined: true }),
+    ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
     volumes: run.volumes.map(({ external, read_only: readOnly, source, target }) => ({
       source,
       target,
@@ -365,7 +367,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
       }),
     ...(extra.length > 0 && { publishExtra: extra }),
     ...(network && { network: network.name }),
-    ...(isOnHost && { cgroup: cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service) }),
+    ...(isOnHost && { cgroup: cgroupNameOf(table, service) }),
     ...(network && memory.address !== undefined && { address: memory.address }),
     // The sidecar answers only services that it knows.
     ...((isOnHost || network?.bridge !== undefined) && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),

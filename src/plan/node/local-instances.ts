@@ -7,6 +7,7 @@ import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type Outage, outageOf } from './outage.ts';
+import { ownPortOf } from './service-addresses.ts';
 import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 
@@ -75,10 +76,15 @@ function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason 
 
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
   const refused = assignmentRefusal(snapshot.policy, assignment);
-  const refusal = refused ? reasonOf('policy_refused', refused) : whyUngranted(snapshot, assignment);
+  const port = ownPortOf(snapshot, assignment);
+  const taken =
+    port === undefined ? undefined : reasonOf('port_taken', { port, problem: `port ${port} belongs to a program of the cluster` });
+  const refusal = refused ? reasonOf('policy_refused', refused) : (whyUngranted(snapshot, assignment) ?? taken);
   if (!refusal) return { assignment };
-  const { app: _app, ...unreached } = assignment;
-  return { assignment: assignment.managed ? assignment : unreached, refusal };
+  const upstreams = assignment.mesh.upstreams?.filter(({ bind }) => !snapshot.ownPorts?.includes(bind)) ?? [];
+  const limited = taken ? { ...assignment, mesh: { ...assignment.mesh, upstreams } } : assignment;
+  const { app: _app, ...unreached } = limited;
+  return { assignment: assignment.managed ? limited : unreached, refusal };
 }
 
 /** Everything that is assigned to this node or still exists here, in a stable order. */

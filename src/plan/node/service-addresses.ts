@@ -1,5 +1,6 @@
 // Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
 import type { Assignment } from '#model/generated.ts';
+import { hostPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf } from '#model/drivers.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
@@ -64,4 +65,13 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
   const address = localAddress(snapshot, service);
   const port = assignmentsOf(snapshot, service).find((assignment) => assignment.mesh.control !== undefined)?.mesh.control;
   return address === undefined || port === undefined ? undefined : hostPort(address, port);
+}
+
+/** A port that the service has chosen on the machine, although a program of the cluster needs it. On the machine's network, a grant covers it. */
+export function ownPortOf({ ownPorts = [] }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
+  if (assignment.run?.network === 'host') return undefined;
+  const upstreams = appAbilitiesOf(assignment)?.hasOwnNetwork ? [] : (assignment.mesh.upstreams ?? []);
+  return [...(assignment.managed ? hostPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) =>
+    ownPorts.includes(port),
+  );
 }

@@ -273,6 +273,8 @@ export interface NodeSnapshot {
   storeOutage: { forMs: number; triedForMs: number };
   /** What the agent's configuration allows. */
   policy: NodePolicy;
+  /** Ports of the cluster's programs on this machine. No app gets them, also while these programs are stopped. */
+  ownPorts?: readonly number[];
   /** Of the services with assignments. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];

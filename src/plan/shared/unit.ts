@@ -101,7 +101,7 @@ export interface UnitSpec {
   publishExtra?: PublishedPort[];
   /** Name of the service's network; only with `hasOwnNetwork`. */
   network?: string;
-  /** The cgroup by which the packet filter knows a container on the machine's network. */
+  /** The cgroup by which the packet filter knows a confined process, or a container on the machine's network. */
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;

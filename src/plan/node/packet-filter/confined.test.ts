@@ -5,11 +5,14 @@ import type { Run } from '#model/generated.ts';
 import { planNode } from '#plan/node/node.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/node/testing/fixtures.ts';
-import { confinedHeading } from './confined.ts';
+import { confinedCgroupOf, confinedHeading } from './confined.ts';
+import { tableOf } from './packet-filter.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
 const run: Run = { driver: 'process', command: ['/app'] };
 const tool = assignment('tool-0', { service: 'tool', mesh: { mode: 'none' }, run });
+const { clusterId, nodeId } = nodeState({});
+const cgroup = confinedCgroupOf(tableOf(clusterId, nodeId), 'tool');
 
 /** A node of root with one confined process. `view`: what differs from an empty filter. */
 function node(view: Partial<FilterView> = {}, change: Partial<NodeSnapshot> = {}): NodeSnapshot & { packetFilter: PacketFilterSnapshot } {
@@ -19,6 +22,7 @@ function node(view: Partial<FilterView> = {}, change: Partial<NodeSnapshot> = {}
     agentUid: 0,
     caddy: { uid: 900 },
     users: new Map([['66001:66001', 66_001]]),
+    cgroups: { known: true, value: new Map([[cgroup, { path: cgroup, id: '1' }]]) },
     addresses: new Map(),
     namesPorts: new Map(),
     isNodeDeleted: false,
@@ -72,6 +76,7 @@ test('without a packet filter a confined process does not start, and the reason 
   const { packetFilter, ...off } = node();
   assert.equal(outcome(off), 'confinement_off');
   assert.equal(outcome({ ...off, packetFilter: { ...packetFilter, view: { known: false, reason: 'no nft' } } }), 'confinement_off');
+  assert.equal(outcome({ ...off, packetFilter: { ...packetFilter, cgroups: { known: false, reason: 'old kernel' } } }), 'confinement_off');
 });
 
 test('without the store or Docker, a new agent writes only the rules of confined processes, once, and restarts them', () => {
@@ -89,4 +94,15 @@ test('after a boot without the store, the other rules follow those of confined p
   const rules = rulesIn(node({}, { trustLevel: 'frozen', networks: { known: false, reason: 'silent' } })) ?? '';
   assert.ok(rules.includes(confinedHeading) && !rules.includes('chain input'), rules);
   assert.match(rulesIn(node({ table: 'current', written: { rules } }, { trustLevel: 'frozen' })) ?? '', /chain input.*# confined/s);
+});
+
+test('a process with a port of the cluster does not start, and the other processes of its service get no connection there', () => {
+  const app = { addr: '127.0.0.1', port: 9101, container_port: 9101 };
+  const assignments = [{ ...tool, app, run: { ...run, host_port: 9101 } }];
+  const results = [[9100], [9101]].map((ownPorts) => node({}, { assignments, ownPorts }));
+  const seen = results.map((snapshot) => [outcome(snapshot), rulesIn(snapshot)?.includes('tcp dport { 9101 } socket')]);
+  assert.deepEqual(seen, [
+    ['network_pending', true],
+    ['port_taken', false],
+  ]);
 });

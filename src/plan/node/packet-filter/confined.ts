@@ -1,25 +1,42 @@
 // Writes the rules for confined processes, which share the machine's network. Pure.
-// Guarantees: on this machine they reach only DNS, virtual addresses, their own ports and those that their sidecar opens for them. The
-// rules depend on neither the store nor a container engine, and the script changes only their chain.
+// Guarantees: on this machine they reach only DNS, virtual addresses, their own service and the ports that their sidecar opens for them.
+// They get connections only at their own ports and from their own service, and datagrams only from it or as answers. The rules depend on
+// neither the store nor a container engine, and the script changes only their chains.
 import type { Assignment } from '#model/generated.ts';
+import { sha256Hex } from '#model/digest.ts';
 import { knownUnits } from '#plan/node/engines.ts';
 import { driversThat } from '#model/drivers.ts';
 import { isConfined } from '#plan/node/process-users.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
-import type { PacketFilterSnapshot } from './view.ts';
+import { cgroupPrefixOf, inCgroup } from './host-network.ts';
+import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 
 /** The first line of the script. */
 export const confinedHeading = '# confined processes\n';
+/** Ends the names of the cgroups of confined processes. */
+export const confinedEnding = '.confined';
 /** Bit of the connection mark: a confined process has opened the connection to this machine. */
 const confinedMark = '0x01000000';
+/** Bit of the packet mark: only the service that has sent the packet may get it. The lowest 24 bits number the services. */
+const ownMark = 0x1000_0000;
+const opens = 'tcp flags & (syn | ack) == syn';
+
+/** Name of the cgroup of a service's confined processes, directly below the root. */
+export function confinedCgroupOf(table: string, service: string): string {
+  return `${cgroupPrefixOf(table)}${sha256Hex(service).slice(0, 32)}${confinedEnding}`;
+}
+
+/** The confined processes of one service. */
+interface ConfinedService {
+  cgroup: Cgroup;
+  uids: number[];
+  appPorts: number[];
+}
 
 /** A script for `nft -f`; empty if no process is confined. */
-export function confinedText(
-  snapshot: NodeSnapshot,
-  { agentUid, range, sidecarUid = agentUid, users }: PacketFilterSnapshot,
-  table: string,
-): string {
-  const { assignments, confinedUids, leaving, processUsers } = snapshot;
+export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, table: string): string {
+  const { agentUid, cgroups, sidecarUid = agentUid, users } = packetFilter;
+  const { assignments, confinedUids, leaving, ownPorts = [], processUsers } = snapshot;
   if (!confinedUids) return '';
   const isChosen = (uid: number | undefined): uid is number => uid !== undefined && uid >= confinedUids.from && uid <= confinedUids.to;
   const units = driversThat(({ usesMachineUsers }) => usesMachineUsers).flatMap((driver) => knownUnits(snapshot, driver));
@@ -28,40 +45,93 @@ export function confinedText(
     [users.get(processUsers?.get(service) ?? ''), units.find(({ labels }) => labels.instance === id)?.uid].filter(isChosen);
   const confined = [...assignments, ...leaving].filter((one) => isConfined(snapshot, one));
   // The units include those whose records are invalid or unknown.
-  const uids = [...confined.flatMap(uidsOf), ...units.map(({ uid }) => uid).filter(isChosen)];
-  if (uids.length === 0) return '';
+  const owners = [
+    ...confined.flatMap((one) => uidsOf(one).map((uid) => ({ service: one.service, uid }))),
+    ...units.flatMap(({ labels: { service }, uid }) => (isChosen(uid) ? [{ service, uid }] : [])),
+  ];
+  if (owners.length === 0) return '';
+  const services = [...new Set(owners.map(({ service }) => service))].sort().flatMap((service): ConfinedService[] => {
+    const cgroup = cgroups?.known ? cgroups.value.get(confinedCgroupOf(table, service)) : undefined;
+    const appPorts = confined.flatMap((one) => (one.service === service ? appPortsOf(one) : [])).filter((port) => !ownPorts.includes(port));
+    return cgroup ? [{ cgroup, appPorts, uids: owners.flatMap((one) => (one.service === service ? [one.uid] : [])) }] : [];
+  });
   const ports = confined.flatMap((one) => uidsOf(one).flatMap((uid) => portsOf(one).map((port) => `${uid} . ${port}`)));
   const accepts = `ct mark & ${confinedMark} != 0 tcp flags & (syn | ack) == syn | ack`;
-  const ofConfined = [
-    'ct state invalid drop',
-    'ct direction reply accept',
-    // Listeners of this machine get these too.
-    'fib daddr type { broadcast, multicast } reject',
-    // Docker's bridges, with containers that publish their ports on loopback only, or not at all.
-    ...['docker0', 'br-*'].map((name) => `oifname "${name}" reject`),
-    // After a translation of the address, this is still the interface of the original one.
-    'oifname != "lo" accept',
-    'meta l4proto { tcp, udp } th dport 53 accept',
-    `ct status dnat ct original ip daddr ${range} accept`,
-    ...(ports.length === 0 ? [] : [`meta skuid . tcp dport ${setOf(ports)} ct mark set ct mark | ${confinedMark} accept`]),
-    'meta l4proto tcp reject with tcp reset',
-    'reject',
-  ];
-  const rules = [
+  const output = [
     // A service chooses some of its ports, and another program may listen there.
     `${accepts} meta skuid { ${confinedUids.from}-${confinedUids.to} } accept`,
     `${accepts} meta skuid ${sidecarUid} accept`,
     `${accepts} drop`,
-    ...ofConfined.map((rule) => `meta skuid ${setOf(uids)} ${rule}`),
+    ...sendRules(packetFilter, services, ports).map((rule) => `meta skuid ${setOf(owners.map(({ uid }) => uid))} ${rule}`),
   ];
-  const chain = `inet ${table} confined`;
-  const lines = [`add table inet ${table}`, `add chain ${chain} { type filter hook output priority 0; }`, `flush chain ${chain}`];
-  return `${confinedHeading}${[...lines, ...rules.map((rule) => `add rule ${chain} ${rule}`)].join('\n')}\n`;
+  const chainLines = (hook: string, rules: readonly string[]): string[] => {
+    const chain = `inet ${table} confined_${hook}`;
+    const added = rules.map((rule) => `add rule ${chain} ${rule}`);
+    return [`add chain ${chain} { type filter hook ${hook} priority 0; }`, `flush chain ${chain}`, ...added];
+  };
+  const lines = [`add table inet ${table}`, ...chainLines('output', output), ...chainLines('input', receiveRules(services))];
+  return `${confinedHeading}${lines.join('\n')}\n`;
 }
 
-function portsOf({ app, extra_ports: extra = [], mesh }: Assignment): number[] {
-  const ports = [app?.port, ...extra.map(({ app_port: port }) => port), mesh.control, ...(mesh.upstreams ?? []).map(({ bind }) => bind)];
-  return ports.filter((port) => port !== undefined);
+/** For the packets of confined processes. `ports`: elements `uid . port` that they may connect to. */
+function sendRules({ range, view }: PacketFilterSnapshot, services: readonly ConfinedService[], ports: readonly string[]): string[] {
+  const { otherBridges = [] } = view.known ? view.value : {};
+  const exceptOthers = otherBridges.length === 0 ? '' : ` oifname != ${setOf(otherBridges.map((name) => `"${name}"`))}`;
+  const remember = `ct mark set ct mark | ${confinedMark}`;
+  return [
+    'ct state invalid drop',
+    // A datagram that was refused on its arrival still counts as a connection.
+    'meta l4proto tcp ct direction reply accept',
+    // Listeners of this machine get these too.
+    'fib daddr type { broadcast, multicast } reject',
+    // Docker's bridges, with containers that publish their ports on loopback only, or not at all. A new bridge is closed at once.
+    'oifname "docker0" reject',
+    `oifname "br-*"${exceptOthers} reject`,
+    // After a translation of the address, this is still the interface of the original one.
+    'oifname != "lo" accept',
+    'meta l4proto { tcp, udp } th dport 53 accept',
+    `ct status dnat ct original ip daddr ${range} accept`,
+    ...(ports.length === 0 ? [] : [`meta skuid . tcp dport ${setOf(ports)} ${remember} accept`]),
+    // Only the input chain knows the receiver.
+    ...services.flatMap(({ uids }, at) => {
+      const forOwn = `meta skuid ${setOf(uids)} meta mark set meta mark & 0xff000000 | ${ownMark + at} accept`;
+      return [`${opens} ${remember} ${forOwn}`, `meta l4proto udp ${forOwn}`];
+    }),
+    `tcp flags & syn == 0 ct mark & ${confinedMark} != 0 accept`,
+    'meta l4proto tcp reject with tcp reset',
+    'reject',
+  ];
+}
+
+/** For all packets that arrive. The user of a listener is unknown there, and one with a full queue answers without its user. */
+function receiveRules(services: readonly ConfinedService[]): string[] {
+  const refuse = (packets: string): string[] => [`meta l4proto tcp ${packets} reject with tcp reset`, `meta l4proto udp ${packets} reject`];
+  return [
+    'meta l4proto != { tcp, udp } accept',
+    'tcp flags & (syn | ack) != syn accept',
+    // The kernel keeps the cgroup's id, not its path: with the id in the text, a new cgroup of the same name gets new rules.
+    ...services.map(
+      ({ cgroup }, at) =>
+        `iifname "lo" meta mark & ${ownMark + 0xff_ffff} == ${ownMark + at} ${inCgroup(cgroup)} accept comment "cgroup ${cgroup.id}"`,
+    ),
+    ...refuse(`iifname "lo" meta mark & ${ownMark} != 0`),
+    // On loopback, a process could make any datagram look like an answer, by first sending one to each port.
+    'meta l4proto udp ct direction reply iifname != "lo" accept',
+    'meta l4proto udp ct direction reply ct original proto-dst 53 accept',
+    ...services.flatMap(({ appPorts, cgroup }) => [
+      ...(appPorts.length === 0 ? [] : [`tcp dport ${setOf(appPorts)} ${inCgroup(cgroup)} accept`]),
+      ...refuse(inCgroup(cgroup)),
+    ]),
+  ];
+}
+
+function appPortsOf({ app, extra_ports: extra = [] }: Assignment): number[] {
+  return [...(app ? [app.port] : []), ...extra.map(({ app_port: port }) => port)];
+}
+
+function portsOf(assignment: Assignment): number[] {
+  const { control, upstreams = [] } = assignment.mesh;
+  return [...appPortsOf(assignment), ...(control === undefined ? [] : [control]), ...upstreams.map(({ bind }) => bind)];
 }
 
 function setOf(elements: readonly (string | number)[]): string {

@@ -15,10 +15,10 @@ import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { isConfined, userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { controlAddress, hostPort, localAddress, needsMesh, networkOf, portOf } from '#plan/node/service-addresses.ts';
+import { controlAddress, hostPort, localAddress, needsMesh, networkOf, ownPortOf, portOf } from '#plan/node/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupNameOf, type HostService } from './host-network.ts';
-import { confinedHeading, confinedText } from './confined.ts';
+import { confinedEnding, confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
 import {
   type FixedPort,
@@ -127,6 +127,7 @@ export function confinementGate(snapshot: NodeSnapshot, assignment: Assignment):
   const { clusterId, nodeId, packetFilter, waits } = snapshot;
   if (!packetFilter) return reasonOf('confinement_off', { problem: 'mesh.packet_filter is false' });
   if (!packetFilter.view.known) return reasonOf('confinement_off', { problem: packetFilter.view.reason });
+  if (packetFilter.cgroups?.known === false) return reasonOf('confinement_off', { problem: packetFilter.cgroups.reason });
   const { table, written } = packetFilter.view.value;
   if (table !== 'absent' && written?.rules.endsWith(confinedText(snapshot, packetFilter, tableOf(clusterId, nodeId)))) return undefined;
   const failed = waits.get(packetFilterKey);
@@ -321,11 +322,14 @@ function closingPortsOf({ mesh }: NodeSnapshot, { view }: PacketFilterSnapshot):
 }
 
 /** The control port of a service, and those of its `upstreams`. */
-function sidecarPortsOf(snapshot: NodeSnapshot, { mesh, service }: Assignment): SidecarPort[] {
+function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
+  const { mesh, service } = assignment;
   const [address, control] = [localAddress(snapshot, service), controlAddress(snapshot, service)];
   if (address === undefined) return [];
   const ports = [...(control === undefined ? [] : [portOf(control)]), ...(mesh.upstreams ?? []).map(({ bind }) => bind)];
-  return ports.map((port) => ({ address, port }));
+  // The rules for a port of the sidecar would silence the cluster's program there.
+  const isRefused = (port: number): boolean => ownPortOf(snapshot, assignment) !== undefined && snapshot.ownPorts?.includes(port) === true;
+  return ports.filter((port) => !isRefused(port)).map((port) => ({ address, port }));
 }
 
 /** A cgroup without an assignment stays a stranger: its container may still run. */
@@ -338,6 +342,7 @@ function hostServicesOf(
   const onHost = withSidecar(snapshot).filter(({ run }) => run?.network === 'host');
   const byCgroup = Map.groupBy(onHost, ({ service }) => cgroupNameOf(table, service));
   return [...(cgroups?.known ? cgroups.value : [])]
+    .filter(([name]) => !name.endsWith(confinedEnding))
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, cgroup]) => {
       const own = byCgroup.get(name) ?? [];

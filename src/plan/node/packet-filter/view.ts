@@ -11,6 +11,8 @@ export interface FilterView {
   isLocal: boolean;
   /** A network or address that this machine uses already, among the virtual addresses. */
   conflict?: string;
+  /** Interfaces whose names start with `br-`, and that Docker has not named. */
+  otherBridges?: readonly string[];
 }
 
 /** A cgroup of version 2. */
@@ -36,7 +38,7 @@ export interface PacketFilterSnapshot {
   lastNetworks?: readonly UnitNetwork[];
   /** Users of processes: `run.user` → uid. */
   users: ReadonlyMap<string, number>;
-  /** The cgroups of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
+  /** The cgroups of confined processes and of containers on the machine's network, by name; unknown if the packet filter can't use them. Absent: none. */
   cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
   /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
   addresses: ReadonlyMap<string, string>;

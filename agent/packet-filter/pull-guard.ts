@@ -7,7 +7,7 @@ import PQueue from 'p-queue';
 import { isUnspecified, normalizedIp } from '#model/address.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/access/registry-addresses.ts';
 import { dockerCgroup, mayStillPull, pullRules, pullTableOf } from '#plan/node/packet-filter/pulls.ts';
-import type { Clock, Log, Timer } from '#platform/ports.ts';
+import type { Clock, Log } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { applyRules, listTable, removeTable } from '#platform/system/packet-filter.ts';
 import { cgroupPathOf } from './cgroups.ts';
@@ -30,7 +30,7 @@ export class PullGuard {
   #helpers: readonly LocalPort[] = [];
   /** Looks without a connection of Docker that are still needed before the rules may go. */
   #looksLeft = 0;
-  #nextLook: Timer | undefined;
+  #isLooking = false;
   #isSupported = false;
 
   /** `table`: the agent's main table. */
@@ -102,14 +102,16 @@ export class PullGuard {
   }
 
   #lookLater(): void {
-    this.#nextLook ??= this.#clock.after(lookEveryMs, () => void this.#look());
+    if (this.#isLooking) return;
+    this.#isLooking = true;
+    this.#clock.after(lookEveryMs, () => void this.#look());
   }
 
   async #look(): Promise<void> {
     const sockets = await runTool('ss', ['-Htunp']).catch(() => undefined);
     const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out, this.#helpers);
     this.#looksLeft = isQuiet ? this.#looksLeft - 1 : quietLooks;
-    this.#nextLook = undefined;
+    this.#isLooking = false;
     if (this.#looksLeft > 0) this.#lookLater();
     else await this.#update();
   }

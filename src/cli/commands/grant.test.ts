@@ -328,3 +328,25 @@ test("a deployer's service is never granted along with the service whose volume 
   assert.equal((await run(context, ['grant', 'add', 'mon-web', 'mon-other', 'plain', allow]))[0], 0);
   assert.equal((await run(context, ['grant', 'list']))[1].match(/ covers$/gm)?.length, 3);
 });
+
+test('only an operator frees a service from the grant of its alias', async () => {
+  const context = await cluster();
+  const other = { ...plain, name: 'mon-other', stack: 'mon' };
+  assert.equal(
+    (
+      await apply(
+        context,
+        [
+          { ...web, name: 'mon-web' },
+          { ...other, aliases: ['updates.example'] },
+        ],
+        allow,
+      )
+    )[0],
+    0,
+  );
+  const changed = withRun({ command: ['other'] }, other);
+  assert.match((await apply(deployerOf(context), [changed])).join(), /^2,.*the name updates.example.*Ask an operator/s);
+  assert.match((await apply(context, [other])).join(), /^0,.*grant\/mon-other deleted/s);
+  assert.equal((await apply(deployerOf(context), [changed]))[0], 0);
+});

@@ -113,6 +113,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   image_differs: ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
   grant_missing: (_, { service }) =>
     `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+  ungranted_writer: 'wait, or end its container on its node; then check what it has written to the volume',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
   waiting_for_dependency: 'see why the other service is not ready, or remove it from `after`',

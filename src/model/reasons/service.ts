@@ -63,6 +63,10 @@ export const serviceReasons = {
     const other = grantedInstead[lacks];
     return `needs access to the machine (${access.join(', ')}), which ${other === undefined ? 'no operator has granted' : `is granted only for ${other}`}`;
   }),
+  ungranted_writer: row(
+    { instance: 'text', volume: 'text' },
+    ({ instance, volume }) => `waits until ${instance} has stopped: it has no grant, and still mounts the volume ${volume}`,
+  ),
   // Its dependencies and its rollout.
   waiting_for_dependency: row({ services: 'texts', problems: 'texts' }, ({ problems }) => `waits for ${problems.join('; ')}`),
   /** `services`: the way from one round to itself. */

@@ -9,7 +9,7 @@ import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
 import { type InUse, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
-import { type Reserved } from '#plan/access/reserved.ts';
+import { type Reserved, reservedBy } from '#plan/access/reserved.ts';
 
 /** A record that an operation is about to write. */
 export interface Pending {
@@ -50,10 +50,14 @@ export class GrantRecords {
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }
 
-  /** What is reserved once the pending services have their grants. */
+  /** What is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
   reserved(): Promise<Reserved> {
     const services = this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
-    return (this.#reserved ??= this.valid('grant').then((grants) => reservedAfter(grants, services, this.#laterRevisions)));
+    return (this.#reserved ??= this.valid('grant').then(async (grants) => {
+      const stored = reservedBy(grants);
+      const isUnchanged = stored.names.length > 0 && !(await this.mayGrant());
+      return isUnchanged ? stored : reservedAfter(grants, services, this.#laterRevisions);
+    }));
   }
 
   async requested({ name, run }: Service): Promise<Requested> {

@@ -16,8 +16,8 @@ import {
   workloadOfAssignment,
   workloadOfService,
 } from './grants.ts';
-import { accessBeyond } from './host-access.ts';
-import { clusterVolumesOf, nameAccessOf, nothingReserved, type Reserved, reservedBy } from './reserved.ts';
+import { accessBeyond, hostAccessOf } from './host-access.ts';
+import { clusterVolumesOf, isName, nameAccessOf, nothingReserved, type Reserved, reservedBy } from './reserved.ts';
 
 /** The records of one service that show what it requests. */
 export interface Requested {
@@ -46,16 +46,23 @@ function withImage(workload: Workload, image: string | undefined): Workload {
   return image === undefined ? workload : { ...workload, image };
 }
 
-/** What is reserved once these services have their grants too. `laterRevisions`: as in `ServiceChange`. */
+/** What is reserved once an operator has granted these services too. `laterRevisions`: as in `ServiceChange`. */
 export function reservedAfter(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Reserved {
-  const next = services.flatMap((service) => {
-    const { name, run } = service;
-    const own = accessForLater(workloadOfService(service, nothingReserved));
-    const grant = grants.find((one) => one.service === name);
-    const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
-    return !run || isLater ? [] : [{ service: name, access: [...own, ...clusterVolumesOf(run).map((one) => `data:${one}`)] }];
-  });
-  return reservedBy([...grants, ...next]);
+  const kept = grants.map((grant) =>
+    services.some(({ name }) => name === grant.service) ? { ...grant, access: grant.access.filter((one) => !isName(one)) } : grant,
+  );
+  const withServices = (reserved: Reserved): Reserved => {
+    const next = services.flatMap((service) => {
+      const { name, run = {} } = service;
+      const own = [...hostAccessOf(run), ...nameAccessOf(service, reserved)];
+      const grant = grants.find((one) => one.service === name);
+      const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
+      return isLater ? [] : [{ service: name, access: [...own, ...clusterVolumesOf(run).map((one) => `data:${one}`)] }];
+    });
+    return reservedBy([...kept, ...next]);
+  };
+  // The first round shows which aliases need a grant.
+  return withServices(withServices(nothingReserved));
 }
 
 /** A change of a service, or of its registered instances. */

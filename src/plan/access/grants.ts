@@ -47,8 +47,9 @@ function workloadOf(
 }
 
 /** A workload that needs a grant for anything needs it for all its volumes: the grant then reserves them. */
-function accessOf(run: Run, reserved: Reserved, names: readonly string[] = []): Workload {
-  const [own, volumes] = [[...hostAccessOf(run), ...names], clusterVolumesOf(run)];
+function accessOf(service: string, run: Run, reserved: Reserved, names: readonly string[] = []): Workload {
+  const [asked, volumes] = [[...hostAccessOf(run), ...names], clusterVolumesOf(run)];
+  const own = asked.length > 0 ? asked : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
   const free = volumes.filter((one) => !reserved.volumes.includes(one));
   if (own.length === 0 && free.length === volumes.length) return { access: [] };
   const spelled = (some: string[]): string[] => some.map((one) => `data:${one}`);
@@ -71,7 +72,7 @@ export function workloadOfService(
   const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
   return workloadOf(
     spec.run,
-    accessOf(spec.run, reserved, nameAccessOf(service, reserved)),
+    accessOf(service.name, spec.run, reserved, nameAccessOf(service, reserved)),
     spec.ports[spec.protocol],
     meshModeOf(service),
     {
@@ -101,7 +102,10 @@ export function workloadOfAssignment(assignment: Assignment, reserved: Reserved)
   const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
   if (!managed || !run) return { access: app ? loopbackAccessOf(app.addr, [app.port, ...extra.map((one) => one.app_port)]) : [] };
   const image = digest ?? run.image;
-  return { ...workloadOf(run, accessOf(run, reserved), app?.container_port, mesh.mode, assignment), ...(image !== undefined && { image }) };
+  return {
+    ...workloadOf(run, accessOf(assignment.service, run, reserved), app?.container_port, mesh.mode, assignment),
+    ...(image !== undefined && { image }),
+  };
 }
 
 /** Why a grant does not cover a workload. `access`: it lacks some. `spec`, `image`: it is for another one. `placement`: for other nodes. */

@@ -1,6 +1,6 @@
 // What a grant reserves, because its service trusts it: the cluster's volumes that it mounts, and the outside names that it calls. Pure.
 // Guarantees: a volume is reserved also if it leads to a granted service only through other services. A grant for later revisions reserves
-// nothing: every deployer has its access already.
+// only for its previous ones: every deployer has its access already.
 import type { Grant, Run, Service } from '#model/generated.ts';
 import { parseAccess } from './host-access.ts';
 
@@ -10,36 +10,49 @@ export interface Reserved {
   volumes: readonly string[];
   /** Services whose stack has no alias with a dot without a grant: it would answer their calls to a name outside of the cluster. */
   callers: readonly string[];
+  /** The `name:` access of each service that has some. Callers keep its address, so it needs its grant also without the alias. */
+  names: readonly (readonly [service: string, access: readonly string[]])[];
 }
 
-export const nothingReserved: Reserved = { volumes: [], callers: [] };
+export const nothingReserved: Reserved = { volumes: [], callers: [], names: [] };
 
 /** Whether an access is to something that a grant reserves, and not to the machine itself. */
 export function isIndirect(access: string): boolean {
   return ['data', 'name'].includes(parseAccess(access).kind);
 }
 
+type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>;
+
 /** What these grants reserve, also for the previous revisions that they cover. */
-export function reservedBy(grants: Iterable<Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>>): Reserved {
-  const open = new Set([...grants].filter(({ later_revisions: isLater }) => !isLater).map(holderOf));
+export function reservedBy(grants: readonly Holder[]): Reserved {
+  const open = new Set(grants.map(claimOf));
   const [volumes, callers] = [new Set<string>(), new Set<string>()];
   for (let before = -1; before !== open.size; ) {
     before = open.size;
-    for (const holder of open) {
-      if (!holder.hasHostAccess && !holder.volumes.some((one) => volumes.has(one))) continue;
-      open.delete(holder);
-      callers.add(holder.service);
-      for (const one of holder.volumes) volumes.add(one);
+    for (const claim of open) {
+      if (claim.hasOnlyData && !claim.volumes.some((one) => volumes.has(one))) continue;
+      open.delete(claim);
+      callers.add(claim.service);
+      for (const one of claim.volumes) volumes.add(one);
     }
   }
-  return { volumes: [...volumes].sort(), callers: [...callers].sort() };
+  const names = grants.flatMap(({ access, later_revisions: isLater, service }) => {
+    const own = isLater ? [] : access.filter(isName);
+    return own.length === 0 ? [] : [[service, own] as const];
+  });
+  return { volumes: [...volumes].sort(), callers: [...callers].sort(), names: names.sort(([a], [b]) => (a < b ? -1 : 1)) };
 }
 
-function holderOf({ access, previous = [], service }: Pick<Grant, 'service' | 'access' | 'previous'>) {
-  const all = [...access, ...previous.flatMap((one) => one.access)];
+/** Whether an access is to an alias. */
+export function isName(access: string): boolean {
+  return parseAccess(access).kind === 'name';
+}
+
+function claimOf({ access, later_revisions: isLater, previous = [], service }: Holder) {
+  const all = [...(isLater ? [] : access), ...previous.flatMap((one) => one.access)].map(parseAccess);
   // An external volume that does not exist yet could be created by a confined service.
-  const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [value] : []));
-  return { service, volumes, hasHostAccess: !all.every(isIndirect) };
+  const volumes = all.flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [value] : []));
+  return { service, volumes, hasOnlyData: all.every(({ kind }) => kind === 'data') };
 }
 
 /** The cluster's volumes that a run spec mounts, by name. */

@@ -25,8 +25,6 @@ export interface AddressFacts {
   names: ReadonlyMap<string, number>;
   /** Of services in a stack. */
   namings: ReadonlyMap<string, Naming>;
-  /** Names of services with an unreadable record. */
-  unreadableServices: ReadonlySet<string>;
   /** The lowest create_revision of unreadable records that may contain any name; undefined if all are readable. */
   unknownSince: number | undefined;
   addresses: readonly AddressEntry[];
@@ -61,7 +59,10 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
   const hasUnreadable = unreadableTest(facts);
   for (const [name, entries] of byName) {
     const isNeeded = facts.names.has(name);
-    if (!isNeeded && facts.unknownSince !== undefined) continue;
+    if (!isNeeded && facts.unknownSince !== undefined) {
+      decisions.renewals.push(...entries.flatMap((entry) => renewInUse(facts, entry)));
+      continue;
+    }
     const kept = isNeeded ? preferred(facts.range, entries) : undefined;
     if (kept) addressed.add(name);
     const renewed = kept && renew(facts, kept);
@@ -84,12 +85,18 @@ function namingOf(namings: AddressFacts['namings'], { port, service }: CalledPor
 }
 
 /** The record of an address in use, or undefined if it is up to date. */
-function renew({ namings, unreadableServices }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
+function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
   const { released_at: _released, stack, aliases, ...rest } = record;
   const before: Naming = { ...(stack !== undefined && { stack }), ...(aliases && { aliases }) };
-  const naming = unreadableServices.has(record.service) ? before : namingOf(namings, record);
+  const naming = namingOf(namings, record);
   const isCurrent = record.released_at === undefined && canonicalJson(naming) === canonicalJson(before);
   return isCurrent ? undefined : { ...rest, ...naming };
+}
+
+/** An address that stays only because a record is unreadable can still lose an alias. */
+function renewInUse(facts: AddressFacts, entry: AddressEntry): AddressDecisions['renewals'] {
+  const record = entry.record.released_at === undefined ? renew(facts, entry) : undefined;
+  return record ? [{ entry, record }] : [];
 }
 
 /** Whether an unreadable record may have the address of a name: that of any name that is older. */

@@ -29,13 +29,14 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
   if (!tables.meta) return undefined;
   const broken = [...tables.invalid.values()];
   const unknown = broken.filter(({ kind }) => kind === 'service' || kind === 'policy').map(({ createRevision }) => createRevision);
+  const names = namesOf(tables);
+  const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
   return {
     range: serviceRangeOf(tables.meta.record),
     nowMs,
     confirmedNowMs,
-    names: namesOf(tables),
-    namings: namingsOf(tables),
-    unreadableServices: new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : []))),
+    names,
+    namings: namingsOf(tables, (name) => unreadable.has(name) || !names.has(name)),
     unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
     addresses: [...tables.addresses.values()],
     unreadable: new Map(
@@ -44,10 +45,13 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
   };
 }
 
-/** An alias that needs a grant leads nowhere without it. */
-function namingsOf(tables: ClusterTables): Map<string, Naming> {
+/** An alias that needs a grant leads nowhere without it. `isKept`: the service has no valid record, and keeps the names of its address. */
+function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
   const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
-  for (const [name, { record }] of tables.services) {
+  const kept = [...tables.addresses.values()].flatMap(({ record }) =>
+    isKept(record.service) ? [[record.service, { record }] as const] : [],
+  );
+  for (const [name, { record }] of [...tables.services, ...kept]) {
     if (record.stack === undefined) continue;
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));

@@ -5,7 +5,7 @@ import { drainOf } from '#model/defaults.ts';
 import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Grant, Service } from '#model/generated.ts';
-import { type Explained, explainReason } from '#model/reasons.ts';
+import { type Explained, explain, explainReason } from '#model/reasons.ts';
 import {
   type GrantGap,
   grantMissing,
@@ -23,7 +23,7 @@ import type { InstanceSpec } from './assignments.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
 import { partsOf } from './instances.ts';
 import { imageOfRevision } from './revision-image.ts';
-import { type Reserved } from '#plan/access/reserved.ts';
+import { clusterVolumesOf, type Reserved } from '#plan/access/reserved.ts';
 
 /** Why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
 export function grantWait(
@@ -67,12 +67,26 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
   const image = imageDigest ?? spec.run.image;
   const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
   const elsewhere: GrantGap = { lacks: 'placement', access: workload.access };
-  return grantWait(
+  const wait = grantWait(
     context,
     service.name,
     workload,
     (grant) => runGap(grant, workload) ?? (grant && isWithinPlacement(grant, service) ? undefined : elsewhere),
   );
+  return wait ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
+}
+
+/** An instance that lost a volume to a grant may take an hour to stop, and write to it until then. */
+function writerWait(context: PlanContext, sources: readonly string[]): Explained | undefined {
+  const reserved = sources.filter((one) => context.reserved.volumes.includes(one));
+  if (reserved.length === 0) return undefined;
+  for (const assignments of context.snapshot.tables.assignments.values())
+    for (const { record } of assignments.values()) {
+      const volume = clusterVolumesOf(record.run ?? {}).find((one) => reserved.includes(one));
+      if (volume !== undefined && context.nodes.get(record.node_id).health === 'alive' && isUngranted(context, record))
+        return explain('ungranted_writer', { instance: record.instance_id, volume });
+    }
+  return undefined;
 }
 
 const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();

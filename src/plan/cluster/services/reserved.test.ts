@@ -78,7 +78,11 @@ test('a grant reserves external volumes, those of previous revisions, and those 
     { service: 'apart', access: ['data:apart'] },
     { service: 'root', access: ['data:own', 'volume:external'], previous },
   ];
-  assert.deepEqual(reservedBy(grants), { volumes: ['between', 'external', 'far', 'old', 'own'], callers: ['far', 'near', 'root'] });
+  assert.deepEqual(reservedBy(grants), {
+    volumes: ['between', 'external', 'far', 'old', 'own'],
+    callers: ['far', 'near', 'root'],
+    names: [],
+  });
 });
 
 test('in a stack that a granted service could join, an alias with a dot leads nowhere without a grant', () => {
@@ -100,4 +104,47 @@ test('in a stack that a granted service could join, an alias with a dot leads no
   );
   grant(cluster, near);
   assert.deepEqual([aliasesNow(), stateOf(cluster, 'mon-web')], [[aliases, aliases], [1]]);
+});
+
+test('a grant for later revisions still reserves for the previous ones', () => {
+  const previous = [{ access: ['data:old', 'pid'], spec_sha256: '' }];
+  assert.deepEqual(reservedBy([{ service: 'a', access: ['data:new', 'pid'], later_revisions: true, previous }]).volumes, ['old']);
+});
+
+test('a service with a granted alias runs nothing else, also without the alias, and its volumes are reserved', () => {
+  const cluster = clusterOf();
+  const site = { ...mounting('mon-site', 'www'), stack: 'mon', aliases: ['site.example'] };
+  grant(cluster, granted);
+  grant(cluster, site);
+  const before = cluster.assignments('mon-site');
+  put(cluster, mounting('mon-site'), mounting('writer', 'www'));
+  assert.deepEqual([cluster.assignments('mon-site'), stateOf(cluster, 'mon-site')], [before, [1, ['name:site.example']]]);
+  assert.deepEqual(stateOf(cluster, 'writer'), [0, ['data:www']]);
+});
+
+for (const broken of ['mon-frozen', 'other'])
+  test(`while the record of ${broken} is unreadable, an address loses an alias that needs a grant, and keeps the others`, () => {
+    const cluster = clusterOf({ ...mounting('mon-frozen'), stack: 'mon', aliases: ['short', 'frozen.example'] });
+    const aliasesNow = (): unknown => {
+      for (const action of planAddresses(cluster.snapshot())) cluster.apply(action);
+      return [...cluster.tables.addresses.values()].find(({ record }) => record.service === 'mon-frozen')?.record.aliases;
+    };
+    assert.deepEqual(aliasesNow(), ['short', 'frozen.example']);
+    cluster.delete(cluster.key('service', 'mon-frozen'));
+    cluster.putText(cluster.key('service', broken), '{}');
+    assert.deepEqual(aliasesNow(), ['short', 'frozen.example']);
+    grant(cluster, granted);
+    assert.deepEqual(aliasesNow(), ['short']);
+  });
+
+test('a granted service starts only when the last confined instance on its volume has stopped', () => {
+  const cluster = clusterOf(mounting('writer', 'scripts'));
+  const { access, spec = '' } = workloadOfService(granted, reservedIn(cluster.tables));
+  cluster.put('grant', { service: granted.name, access, spec_sha256: spec });
+  cluster.put('service', granted);
+  // No agent runs, so the writer does not stop.
+  for (let round = 0; round < 5; round++) for (const action of cluster.plan().actions) cluster.apply(action);
+  assert.deepEqual([cluster.instances('mon-agent'), cluster.status('mon-agent')?.blocked[0]?.reason], [[], 'ungranted_writer']);
+  cluster.settle();
+  assert.deepEqual([stateOf(cluster, 'mon-agent'), cluster.assignments('writer')], [[1], []]);
 });

@@ -126,7 +126,7 @@ test('on a healthy machine without a running agent doctor only warns, and writes
   assert.equal(context.memory.revision, revision);
   assert.deepEqual(
     (await ask('machine')).findings.map(({ check }) => check),
-    ['data_dir', 'waiting_connections', 'isolation', 'live_restore', 'limits', 'loopback_ports', 'kill_mode', 'names'],
+    ['data_dir', 'waiting_connections', 'isolation', 'live_restore', 'limits', 'loopback_ports', 'runc', 'kill_mode', 'names'],
   );
 });
 

@@ -9,3 +9,9 @@ export function normalizePath(path: string): string {
   }
   return `/${parts.join('/')}`;
 }
+
+/** Whether the container runtime uses files at this path of a container as root, so that no app may put links there. */
+export function isRuntimePath(target: string): boolean {
+  const path = `${normalizePath(target)}/`;
+  return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');
+}

@@ -42,6 +42,19 @@ test("a service's container options become those of Docker, and its labels never
   assert.deepEqual([host?.Tmpfs, host?.Ulimits], [{ '/a': '', '/b': 'size=4096' }, [{ Name: 'nofile', Soft: 1, Hard: 2 }]]);
 });
 
+test("NVIDIA's runtime gets only the granted GPUs, whatever the variables of image, service and env_file say", () => {
+  const wish = { NVIDIA_VISIBLE_DEVICES: 'all' };
+  const circumstances = { cpus: 1, logs: undefined, readsFiles: true };
+  // Docker leaves out a variable of the image that the request has too.
+  assert.deepEqual(bodyOf({ env: {} }).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
+  assert.deepEqual(bodyOf({ env: { ...wish, A: 'b' } }).Env, ['A=b', 'NVIDIA_VISIBLE_DEVICES=void']);
+  assert.deepEqual(containerBody(unitSpec({ env: {} }), wish, circumstances).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
+  assert.deepEqual(bodyOf({ env: wish, container: { gpus: ['0', '2'] } }).Env, ['NVIDIA_VISIBLE_DEVICES=0,2']);
+  assert.deepEqual(bodyOf({ env: wish, container: { privileged: true } }).Env, ['NVIDIA_VISIBLE_DEVICES=all']);
+  const shell = { clusterId: 'c', nodeId: 'n', image: 'cuda', target: 'app', app: { Config: { User: '' }, HostConfig: {} } };
+  assert.deepEqual(debugContainerBody(shell).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
+});
+
 test('each published port of an app has its own binding', () => {
   const publish = { addr: '127.0.0.1', port: 20_001, containerPort: 80 };
   const extra = { addr: '127.0.0.1', port: 8443, containerPort: 443 };

@@ -78,6 +78,16 @@ function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], 
   };
 }
 
+/** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
+const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
+
+function envOf(env: Record<string, string>, { gpus = [], privileged }: ContainerOptions): string[] {
+  const lines = Object.entries(env).map(([key, value]) => `${key}=${value}`);
+  // It has every device anyway.
+  if (privileged) return lines;
+  return [...lines.filter((line) => !line.startsWith(`${gpusVariable}=`)), `${gpusVariable}=${gpus.join(',') || 'void'}`];
+}
+
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
 function tmpfsOf({ container = {}, sandbox, secretFiles, volumes }: UnitSpec): Record<string, string> {
   const own = (container.tmpfs ?? []).map(({ path, size_bytes: size }) => [path, size === undefined ? '' : `size=${size}`]);
@@ -141,7 +151,7 @@ export function containerBody(
     // On the machine's network, it has the machine's name.
     ...(container.network === 'host' ? {} : { Hostname: shortened(spec.labels.instance, longestHostName) }),
     Labels: { ...container.labels, ...labels },
-    Env: Object.entries({ ...spec.env, ...secretEnv }).map(([key, value]) => `${key}=${value}`),
+    Env: envOf({ ...spec.env, ...secretEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
     ...(healthcheck && { Healthcheck: healthcheck }),
@@ -232,7 +242,7 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
     Tty: term !== undefined,
     OpenStdin: true,
     StdinOnce: true,
-    ...(term !== undefined && { Env: [`TERM=${term}`] }),
+    Env: envOf(term === undefined ? {} : { TERM: term }, {}),
     ...(command && { Entrypoint: command, Cmd: [] }),
     HostConfig: {
       NetworkMode: place,

@@ -13,6 +13,7 @@ import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { DockerImages } from './images.ts';
+import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts } from './mounts.ts';
 import { DockerNetworks } from './networks.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
@@ -115,6 +116,7 @@ class DockerEngine implements ContainerEngine {
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
+  readonly #targets: MountTargets;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -155,6 +157,7 @@ class DockerEngine implements ContainerEngine {
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
+    this.#targets = new MountTargets(this.#ask, this.#mounts, options.filesDirectory);
   }
 
   async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
@@ -239,7 +242,7 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    const id = await this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+    const id = await this.#mounts.forCreate(spec, (safe) => this.#targets.forCreate(safe, () => this.#createWithFiles(safe, secretEnv)));
     if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
     return id;
   }
@@ -340,7 +343,8 @@ class DockerEngine implements ContainerEngine {
     const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {
-      await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, () => this.#start(found)));
+      const start = (): Promise<void> => this.#targets.forStart(found, () => this.#start(found));
+      await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, start));
     } finally {
       this.#changing.delete(id);
       this.#forget(id);

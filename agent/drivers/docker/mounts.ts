@@ -9,7 +9,7 @@ import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
-import { Pins, pinsDirectory } from './pins.ts';
+import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
 
 const mountsLabel = 'photoncloud.mounts';
@@ -86,6 +86,11 @@ export class ContainerMounts {
       if (given.every((one, at) => one === before[at])) return start();
       throw new PhotonError('unit_broken', `could not start ${instance}: a path that it mounts has moved since its creation`);
     });
+  }
+
+  /** Calls `use` with the root directory of a stopped container, without its mounts. */
+  withLayers<T>(id: string, layers: readonly string[], use: (root: string) => Promise<T>): Promise<T> {
+    return withLayers(this.#prefix + id, layers, use);
   }
 
   async #hold<T>(instance: string, sources: readonly Source[], use: (given: string[]) => Promise<T>): Promise<T> {

@@ -1,7 +1,7 @@
 // Gives Docker a name for a file that the agent has opened: a bind mount, in a directory that only root can enter (ADR 14).
 // Guarantees: Docker finds a pin complete or not at all, also from another mount namespace, and so never mounts an empty directory instead
 // of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is ever deleted.
-import { mkdir, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OpenPath } from '#agent/drivers/host-paths.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -54,6 +54,23 @@ export class Pins {
   /** A running container keeps its own mounts. */
   async remove(): Promise<void> {
     if (this.#isUsed) await unmount(this.#directory);
+  }
+}
+
+/** Calls `use` with a directory that shows these layers, top first, as overlayfs joins them. `name`: as for `Pins`. Needs root. */
+export async function withLayers<T>(name: string, layers: readonly string[], use: (root: string) => Promise<T>): Promise<T> {
+  const root = join(pinsDirectory, name);
+  const handles: FileHandle[] = [];
+  try {
+    for (const layer of layers) handles.push(await open(layer));
+    await mkdir(root, { recursive: true, mode: 0o700 });
+    // The real paths of many layers are too long for the options of a mount.
+    const lower = handles.map(({ fd }) => `/proc/${process.pid}/fd/${fd}`).join(':');
+    await run('mount', '--types', 'overlay', '--options', `ro,nodev,noexec,nosuid,lowerdir=${lower}`, 'photoncloud', root);
+    return await use(root);
+  } finally {
+    await Promise.all(handles.map((handle) => handle.close()));
+    await unmount(root);
   }
 }
 

@@ -22,6 +22,7 @@ test('a container that is starting does not delay the list of containers', async
     Config: { Labels: Object.fromEntries(Object.entries(labels).map(([key, value]) => [`photoncloud.${key}`, value])) },
     NetworkSettings: { Networks: {} },
     HostConfig: {},
+    Mounts: [],
   });
   const answerTo = async (path: string): Promise<object | undefined> => {
     if (path.endsWith('/info')) return { NCPU: 1 };

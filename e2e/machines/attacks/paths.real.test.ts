@@ -154,6 +154,94 @@ test('a link at the target of a mount leads to no place of the machine', async (
   assert.equal(await machine.must('ls /root/keys'), 'env\n');
 });
 
+/** Builds a variant of busybox, and returns its name. */
+async function imageWith(name: string, lines: string): Promise<string> {
+  await machine.must(`docker build -q -t localhost/${name}:1 -`, { input: `FROM ${busyboxImage}\n${lines}\n` });
+  return `localhost/${name}:1`;
+}
+
+/** The attack would name core_pattern, which the machines share with the tests. */
+const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
+const showMask = 'grep " /proc/keys " /proc/self/mountinfo; echo end';
+const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.5\\S*: ${problem}`);
+
+/** Expects that the agent refuses the service. The control: if Docker starts it all the same, runc mounts the link's target. */
+async function refusedButOpen(service: string, problem: string): Promise<void> {
+  const { container_id: id } = await refusal(service, oldRunc(problem));
+  assert.doesNotMatch(await machine.must(`docker logs ${id} 2>&1`), /domainname/);
+  await machine.must(`docker start ${id}`);
+  assert.match(await printed(service), /\/sys\/kernel\/domainname \/proc\/keys /);
+}
+
+test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLUME or by a link', async () => {
+  const links = await imageWith('links', `RUN ln -s /dev /x; ln -s ../proc/sys /bin/p; ln -s sys /s; mkdir /y; ${plantNull('/y')}`);
+  const declared = await imageWith('declared', 'VOLUME /dev');
+  const volume = (target: string): Manifest => ({ source: 'null', target });
+  await deployer.apply([scripted('plant', 'ls /y; echo end', { image: links, volumes: [volume('/y')] })]);
+  await printed('plant');
+  await deployer.apply([
+    scripted('declared', showMask, { image: declared }),
+    scripted('linked', showMask, { image: links, volumes: [volume('/x')] }),
+    scripted('memory', '', { image: links, tmpfs: [{ path: '/bin/p/net' }] }),
+    scripted('file', '', { image: links, files: [{ path: '/s/kernel/notes', content: 'x' }] }),
+  ]);
+  const { container_id: id } = await refusal('declared', oldRunc(''));
+  // As the app would before its restart.
+  await machine.must(plantNull(`$(docker inspect -f '{{range .Mounts}}{{if .Name}}{{.Source}}{{end}}{{end}}' ${id})`));
+  await refusedButOpen('declared', 'the mount at /dev leads into /dev');
+  await refusedButOpen('linked', 'the mount at /x leads into /dev');
+  await refusal('memory', oldRunc('the mount at /bin/p/net leads into /proc'));
+  await refusal('file', oldRunc('the mount at /s/kernel/notes leads into /sys'));
+  assert.match((await cluster.admin.ctl(['why', 'file'])).stdout, /update runc/);
+});
+
+test('with an old runc, a container leads no volume to /dev at its restart, by a link in its own files or in an outer volume', async () => {
+  const script = `if [ ! -L /a/b ]; then ${plantNull('/a/b/dev')}; mv /a/b /a/old; ln -s / /a/b; exit 1; fi; ${showMask}`;
+  const inner = (source: string): Manifest => ({ source, target: '/a/b/dev' });
+  await deployer.apply([
+    scripted('layer', script, { volumes: [inner('layer')] }),
+    scripted('nested', script, { volumes: [inner('inner'), { source: 'outer', target: '/a' }] }),
+  ]);
+  for (const service of ['layer', 'nested']) await refusedButOpen(service, 'the mount at /a/b/dev leads into /dev');
+});
+
+test('with an old runc, no mount goes into a volume while another container can swap its target; nested volumes and honest links work', async () => {
+  const image = await imageWith(
+    'modules',
+    'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run; ln -s /dev /app/link\nVOLUME /app/modules',
+  );
+  const app = { source: 'app', target: '/app' };
+  const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
+  const web = (name: string): Manifest =>
+    scripted(name, 'grep -cE " /(run/app|app/modules|dev/shm) " /proc/mounts; echo end', { image, ...others });
+  await deployer.apply([
+    web('first'),
+    web('second'),
+    scripted('reader', 'echo reads; echo end', { volumes: [{ ...app, read_only: true }] }),
+  ]);
+  await printed('reader');
+  for (const service of ['first', 'second']) assert.equal(await printed(service), '3\n');
+
+  const swap =
+    'cd /app; echo swaps; echo end; while :; do mv modules old; mv link modules; usleep 1000; mv modules link; mv old modules; usleep 1000; done';
+  await deployer.apply([scripted('swapper', swap, { volumes: [app] })]);
+  await printed('swapper');
+  await deployer.apply([web('third')]);
+  const { container_id: id } = await refusal('third', oldRunc('the mount at /app/modules is inside the volume at /app, where \\S+swapper'));
+  assert.equal(await machine.must(`docker logs ${id} 2>&1`), '');
+  // The control: without the agent, a volume ends up on /dev, and hides what runc has mounted there.
+  const mounts = '-v app:/app -v raced:/app/modules';
+  await waitFor('runc to follow the link', () =>
+    machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue`),
+  );
+  await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
+});
+
+test('doctor warns about an old runc', async () => {
+  const { stdout } = await machine.run('photoncloud-ctl doctor machine');
+  assert.match(stdout, /^WARN {2}runc +runc 1\.1\.5.*\n.*update runc/m);
+});
+
 test('an agent whose mounts Docker does not see refuses a path, and mounts no empty directory instead', async () => {
   const settings = '/etc/systemd/system/photoncloud-agent.service.d/private.conf';
   const restart = 'systemctl daemon-reload; systemctl restart photoncloud-agent';

@@ -152,8 +152,8 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  // The tests' etcd has no access control, and their Docker may be an old version.
-  const troubles = findings.filter(({ check, result }) => result !== 'pass' && check !== 'store_access' && check !== 'loopback_ports');
+  // The tests' etcd has no access control, and their Docker and runc may be old versions.
+  const troubles = findings.filter(({ check, result }) => result !== 'pass' && !['store_access', 'loopback_ports', 'runc'].includes(check));
   assert.deepEqual(troubles, []);
   const checks = new Set(findings.map(({ check }) => check));
   for (const check of ['key_files', 'certificate', 'certificate_record', 'ca_signing', 'expiry', 'revoked', 'clock', 'live_restore'])

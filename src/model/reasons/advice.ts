@@ -257,6 +257,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   clock_differs: setClocks,
   data_in_memory: 'set data_dir to a directory on a disk, and join again',
   connections_reset: 'sysctl -w net.ipv4.tcp_migrate_req=1',
+  runc_old: 'update runc on the node to 1.2.8, 1.3.3, 1.4.0 or a later release of these series',
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
   share_crowded: ({ node }) =>

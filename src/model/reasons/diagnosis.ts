@@ -71,6 +71,10 @@ export const diagnosisReasons = {
     ({ version }) =>
       `Docker ${version} lets machines of the same layer-2 network reach ports that are published on loopback, past the sidecar`,
   ),
+  runc_old: row(
+    { version: 'text' },
+    ({ version }) => `runc ${version} may lack the fixes for CVE-2025-31133 and related faults, so the agent refuses some mounts`,
+  ),
   kill_mode: row(
     { unit: 'text', mode: 'text' },
     ({ unit, mode }) => `${unit} has KillMode=${mode}: a restart of the agent stops every process that it started`,

@@ -7,7 +7,7 @@ import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Ru
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { childPath, type Problem, show } from './problem.ts';
-import { normalizePath } from '#model/path.ts';
+import { isRuntimePath } from '#model/path.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -135,12 +135,6 @@ function checkDriver(run: Run, refuse: Refuse): void {
   }
 }
 
-/** The container runtime uses files there as root, and an app can put links into a volume. */
-function isRuntimeTarget(target: string): boolean {
-  const path = `${normalizePath(target)}/`;
-  return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');
-}
-
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
@@ -151,7 +145,7 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
         'same_path',
         'must be the same as target: a process sees a path of its node at the same place',
       );
-    if (!volume.source.startsWith('/') && isRuntimeTarget(volume.target))
+    if (!volume.source.startsWith('/') && isRuntimePath(volume.target))
       refuse(
         `$.run.volumes[${at}].target`,
         volume.target,

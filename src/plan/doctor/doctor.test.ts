@@ -74,7 +74,7 @@ function well(): Facts {
         machine: {
           volatile: { value: false },
           migrates: { value: true },
-          dockerd: { value: { version: '28.1.0', liveRestore: true, missingLimits: [] } },
+          dockerd: { value: { version: '28.1.0', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
           isolation: { value: 'on' },
           unit: { value: { name: 'photoncloud-agent.service', killMode: 'process' } },
         },
@@ -161,13 +161,14 @@ describe('doctor', () => {
       'live_restore',
       'limits',
       'loopback_ports',
+      'runc',
       'kill_mode',
       'names',
     ]);
     assert.ok(findings.every((finding) => !('do' in finding)));
     assert.deepEqual(
       diagnose(well(), ['machine']).map(({ check }) => check),
-      checks.slice(-8),
+      checks.slice(-9),
     );
   });
 
@@ -351,30 +352,35 @@ describe('doctor', () => {
       ['a kernel without the setting for waiting connections', machine({ migrates: { value: undefined } })],
       [
         'dockerd without live-restore',
-        machine({ dockerd: { value: { version: '28.0', liveRestore: false, missingLimits: [] } } }),
+        machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: false, missingLimits: [] } } }),
         ['live_restore', 'warn', /every container here restarts/, /daemon\.json/],
       ],
       [
         'a Docker that ignores limits',
-        machine({ dockerd: { value: { version: '28.0', liveRestore: true, missingLimits: ['memory', 'CPU'] } } }),
+        machine({ dockerd: { value: { version: '28.0', runc: '1.3.3', liveRestore: true, missingLimits: ['memory', 'CPU'] } } }),
         ['limits', 'warn', /ignores these limits of containers: memory, CPU$/, /docker info/],
       ],
       [
         'an older Docker',
         machine({
-          dockerd: { value: { version: '20.10.24+dfsg1', liveRestore: true, missingLimits: [] } },
+          dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
           isolation: { value: undefined },
         }),
         ['loopback_ports', 'warn', /Docker 20\.10\.24.* layer-2/, /iptables/],
       ],
       [
         'an older Docker behind the packet filter',
-        machine({ dockerd: { value: { version: '20.10.24+dfsg1', liveRestore: true, missingLimits: [] } } }),
+        machine({ dockerd: { value: { version: '20.10.24+dfsg1', runc: '1.3.3', liveRestore: true, missingLimits: [] } } }),
       ],
       [
         'rules that another program removed',
         machine({ isolation: { value: 'missing' } }),
         ['isolation', 'warn', /other users.*not in the packet filter/, /nftables/],
+      ],
+      [
+        'the runc of Debian 12',
+        machine({ dockerd: { value: { version: '28.0', runc: '1.1.5+ds1', liveRestore: true, missingLimits: [] } } }),
+        ['runc', 'warn', /runc 1\.1\.5\+ds1 .*CVE-2025-31133/, /update runc/],
       ],
       ['rules that are off', machine({ isolation: { value: 'off' } }), ['isolation', 'warn', /mesh\.packet_filter is false/, /nftables/]],
       ['no dockerd, and no systemd', machine({ dockerd: { value: undefined }, unit: { value: undefined } })],

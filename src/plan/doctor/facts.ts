@@ -117,6 +117,15 @@ export interface StoreAccessFacts extends EtcdFacts, StoreSpace {
   isOn: boolean;
 }
 
+/** What Docker says about itself. */
+export interface DockerdFacts {
+  version: string;
+  /** The version of its runc, or `unknown`. */
+  runc: string;
+  liveRestore: boolean;
+  missingLimits: string[];
+}
+
 /** The settings of this machine's kernel, Docker and systemd. */
 export interface MachineFacts {
   /** Whether data_dir is in memory. */
@@ -126,7 +135,7 @@ export interface MachineFacts {
    */
   migrates: Known<boolean | undefined>;
   /** Undefined if the agent does not use it. */
-  dockerd: Known<{ version: string; liveRestore: boolean; missingLimits: string[] } | undefined>;
+  dockerd: Known<DockerdFacts | undefined>;
   /** Whether the agent's rules are in the packet filter; `off`: by its configuration. Undefined if it runs no sidecars. */
   isolation: Known<'on' | 'missing' | 'off' | undefined>;
   /** The agent's systemd unit; undefined if systemd does not run the agent. */

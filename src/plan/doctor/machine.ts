@@ -2,6 +2,7 @@
 import type { Node } from '#model/generated.ts';
 import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
+import { isRuncFixed } from '#plan/shared/runc.ts';
 import type { MachineFacts } from './facts.ts';
 import { checkFindings, type Finding, isKnown, type Known, type Trouble, troublesOf, warn } from './finding.ts';
 
@@ -54,10 +55,14 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
       ? warn(reasonOf('ports_exposed', { version: engine.version }))
       : undefined,
   ]);
+  const runtime = troublesOf(dockerd, (engine) => [
+    engine && !isRuncFixed(engine.runc) ? warn(reasonOf('runc_old', { version: engine.runc })) : undefined,
+  ]);
   return [
     ...checkFindings('live_restore', restarts, count, 'containers keep running while dockerd restarts'),
     ...checkFindings('limits', limits, count, 'Docker enforces the resource limits of containers'),
     ...checkFindings('loopback_ports', reach, count, 'only this machine reaches ports of apps that are published on loopback'),
+    ...checkFindings('runc', runtime, count, 'runc has the fixes for links in the mounts of containers'),
   ];
 }
 

@@ -6,8 +6,9 @@ import { promisify } from 'node:util';
 import { isLoopback } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { migrateFile } from '#model/node-files.ts';
-import type { MachineFacts } from '#plan/doctor/facts.ts';
+import type { DockerdFacts, MachineFacts } from '#plan/doctor/facts.ts';
 import { missingLimits } from '#plan/shared/engine-limits.ts';
+import { runcVersionOf } from '#plan/shared/runc.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { listensAt } from '#platform/system/procfs.ts';
@@ -46,11 +47,12 @@ async function isolationBy(table: string | undefined): Promise<'on' | 'missing' 
 }
 
 /** Undefined for Podman, which has no daemon that could stop its containers. */
-async function dockerdAt(socketPath: string): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] } | undefined> {
+async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> {
   const [version, info] = [await ask(socketPath, '/version'), await ask(socketPath, '/info')];
   const { Components: parts = [], Version: found = 'unknown' } = version as { Components?: { Name?: string }[]; Version?: string };
   if (parts.some(({ Name: name }) => name?.startsWith('Podman'))) return undefined;
-  return { version: found, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
+  const runc = runcVersionOf({ Components: parts });
+  return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
 }
 
 async function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
+import { holdsEntry, targetProblem } from './mount-targets.ts';
+
+/** A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: entries in the same way. */
+function problemOf(targets: string[], links: Record<string, string> = {}, shared: string[] = []): Promise<string | undefined> {
+  const mounts = targets.map((target) => ({ target: target.replace('!', ''), isGranted: target.startsWith('!') }));
+  return targetProblem(mounts, {
+    linkAt: (mount, path) => Promise.resolve(links[`${mount?.target ?? ''}:${path}`]),
+    replacerOf: ({ target }, path) => Promise.resolve(shared.includes(`${target}:${path}`) ? 'other' : undefined),
+  });
+}
+
+test('ordinary targets and links are accepted', async () => {
+  assert.equal(await problemOf(['/app', '/app/modules', 'data', '/device', '/dev/shm', '/dev/shm/a', '!/dev/dri', '!/sys']), undefined);
+  assert.equal(await problemOf(['/run', '/var/run/a', '/x'], { ':var/run': '../run', ':x': '/dev/shm' }), undefined);
+  // The volume hides the link of the image.
+  assert.equal(await problemOf(['/a/b', '/a'], { ':a/b': '/dev' }), undefined);
+});
+
+test('each way to /dev, /proc, /sys or over the whole container is refused', async () => {
+  const cases: [string[], Record<string, string>, RegExp][] = [
+    [['/dev'], {}, /into \/dev$/],
+    [['dev'], {}, /into \/dev$/],
+    [['/dev/pts'], {}, /into \/dev\/pts$/],
+    [['/x'], { ':x': '/' }, /into \/$/],
+    [['!/x'], { ':x': 'dev' }, /into \/dev$/],
+    [['/x'], { ':x': '/dev/shm/..' }, /into \/dev$/],
+    [['/x'], { ':x': '/proc/self/root/tmp' }, /into \/proc$/],
+    [['/x/sys'], { ':x': 'y/z/..', ':y/z': '../../../tmp' }, /into \/sys$/],
+    [['/a/b', '/a'], { '/a:b': '/dev' }, /into \/dev$/],
+    [['/x', '/a/b'], { ':x': '/a', '/x:b': '/dev' }, /into \/dev$/],
+    [['/dev/shm', '/dev/shm/a'], { '/dev/shm:a': '..' }, /into \/dev$/],
+    // A later mount hides the link only after runc has followed it.
+    [['/a/c', '/a/d/e'], { ':a/c': '/dev', ':a/d/e': '/a' }, /at \/a\/c leads into \/dev$/],
+    [['/x', '/a'], { ':x': '/a/b', '/a:b': '/dev' }, /into each other/],
+    [['/a', '/x'], { ':x': '/a/b', '/a:b': '/dev' }, /into each other/],
+    [['/a/../b'], {}, /has \.\./],
+    [['/x'], { ':x': 'x' }, /too many links/],
+    [['/a'], { ':dev': '/a' }, /\/dev is a link/],
+  ];
+  for (const [targets, links, expected] of cases) assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());
+});
+
+test('a target is refused if another container can replace a name on its way', async () => {
+  assert.match((await problemOf(['/a', '/a/b/c'], {}, ['/a:b'])) ?? '', /inside the volume at \/a, where other can/);
+  assert.equal(await problemOf(['/a', '/a/b/c'], {}, ['/a:d']), undefined);
+});
+
+test('a container holds only an entry at the top of the volume on which it has a mount now', () => {
+  const info = (outer: string, inner: string, parent = 7): string =>
+    `7 1 8:1 /docker/volumes/app/_data ${outer} rw - ext4 /dev/a rw\n8 ${parent} 0:9 / ${inner} rw - tmpfs tmpfs rw\n`;
+  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules'), 'app', 'modules'), true);
+  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules'), 'other', 'modules'), false);
+  assert.equal(holdsEntry(info('/srv/app', '/srv/app/old'), 'app', 'modules'), false);
+  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules', 1), 'app', 'modules'), false);
+  assert.equal(holdsEntry(info('/srv/app', '/srv/app/a/b'), 'app', 'a/b'), false);
+  assert.equal(holdsEntry(info('/x/x', '/x/x/modules'), 'app', 'modules'), false);
+});
+
+test('only versions of runc with the fixes count as current', () => {
+  const fixed = ['1.2.8', '1.2.10', '1.3.3-0ubuntu1~24.04.2', '1.4.0-rc.3', '1.4.0', '1.4.1', '1.5.0-rc.1', '2.0.0'];
+  const old = ['1.0.0~rc93+ds1', '1.1.5+ds1', '1.1.15', '1.2.7', '1.3.2', '1.4.0-rc.2', runcVersionOf({})];
+  assert.deepEqual([...fixed, ...old].filter(isRuncFixed), fixed);
+});

@@ -1,0 +1,107 @@
+// Decides whether an old runc may mount what a container has (ADR 14). Pure: the caller reads the links.
+// Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
+// outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
+import { isRuntimePath, normalizePath } from '#model/path.ts';
+import { isWithin } from './host-access.ts';
+
+/** Anything that Docker mounts in a container. */
+export interface TargetMount {
+  /** As Docker has it; that of an image's volume may be relative. */
+  target: string;
+  /** Whether it is a path of the machine. Its target is then a part of a grant. */
+  isGranted: boolean;
+}
+
+/** What the decision needs to know of a container. `path` is relative to the mount, and has no link before its last name. */
+export interface ContainerFiles<Mount> {
+  /** The text of a link; undefined for anything else. Without a mount: in the container's own files. */
+  linkAt(mount: Mount | undefined, path: string): Promise<string | undefined>;
+  /** The name of a running container that can replace this entry. */
+  replacerOf(mount: Mount, path: string): Promise<string | undefined>;
+}
+
+interface Placed<Mount> {
+  mount: Mount;
+  /** Where runc mounts it, without links. */
+  place: string;
+  /** Each path that runc looks at on the way there. */
+  way: string[];
+}
+
+const mostLinks = 40;
+
+/** Why the container must not start with an old runc; undefined if it may. */
+export async function targetProblem<Mount extends TargetMount>(
+  mounts: readonly Mount[],
+  files: ContainerFiles<Mount>,
+): Promise<string | undefined> {
+  for (const name of ['dev', 'proc', 'sys']) if ((await files.linkAt(undefined, name)) !== undefined) return `/${name} is a link`;
+  const placed: Placed<Mount>[] = [];
+  // Docker sorts mounts by the depth of their targets, and leaves the order open within one depth.
+  const levels = Map.groupBy(mounts, ({ target }) => (target.startsWith('/') ? normalizePath(target) : target).split('/').length);
+  for (const [, level] of [...levels].sort(([a], [b]) => a - b)) {
+    const next: Placed<Mount>[] = [];
+    for (const mount of level) {
+      const found = await follow(mount, placed, files);
+      if (typeof found === 'string') return `the mount at ${mount.target} ${found}`;
+      const other = next.find((one) => passes(one, found) || passes(found, one));
+      if (other) return `a link leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
+      next.push(found);
+    }
+    placed.push(...next);
+  }
+  return undefined;
+}
+
+function passes<Mount>({ way }: Placed<Mount>, { place }: Placed<Mount>): boolean {
+  return way.some((path) => isWithin(path, place));
+}
+
+/** Returns where a mount ends up, or its problem. */
+async function follow<Mount extends TargetMount>(
+  mount: Mount,
+  before: readonly Placed<Mount>[],
+  files: ContainerFiles<Mount>,
+): Promise<Placed<Mount> | string> {
+  const names = mount.target.split('/');
+  // runc resolves it both before and after links.
+  if (names.includes('..')) return 'has .. in its path';
+  const way: string[] = [];
+  let [place, links] = ['/', 0];
+  const isAllowed = (path: string): boolean => (mount.isGranted && links === 0) || !isRuntimePath(path);
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    const path = normalizePath(`${place}/${name}`);
+    if (path !== '/dev' && !isAllowed(path)) return `leads into ${path}`;
+    const outer = before.findLast((one) => isWithin(path, one.place));
+    const inside = path.slice((outer?.place.length ?? 0) + 1);
+    // runc has mounted its own file systems over those of the image.
+    const isEntry = inside !== '' && (outer !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));
+    const replacer = isEntry && outer ? await files.replacerOf(outer.mount, inside) : undefined;
+    if (replacer !== undefined) return `is inside the volume at ${outer?.mount.target}, where ${replacer} can replace it with a link`;
+    const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;
+    way.push(path);
+    if (link === undefined) place = path;
+    else if (++links > mostLinks) return 'has too many links';
+    else {
+      names.unshift(...link.split('/'));
+      if (link.startsWith('/')) place = '/';
+    }
+  }
+  return place !== '/' && isAllowed(place) ? { mount, place, way } : `leads into ${place}`;
+}
+
+/**
+ * Whether a container has a mount on this entry at the top of a named volume; the kernel then lets it neither rename nor delete the entry.
+ * `mountinfo`: the text of /proc/PID/mountinfo of its process.
+ */
+export function holdsEntry(mountinfo: string, volume: string, name: string): boolean {
+  const mounts = mountinfo.split('\n').map((line) => line.split(' '));
+  return mounts.some(([id, , , root, point = '']) => {
+    if (!root?.endsWith(`/${volume}/_data`) || name.includes('/')) return false;
+    // With a repeated name, a rename between two lines could make a deeper mount look like this one.
+    const names = point.split('/');
+    if (names.indexOf(names.at(-1) ?? '') !== names.length - 1) return false;
+    // The kernel escapes some characters with a backslash, so such a name could match another one.
+    return !name.includes('\\') && mounts.some(([, parent, , , below]) => parent === id && below === `${point}/${name}`);
+  });
+}

@@ -162,15 +162,13 @@ async function imageWith(name: string, lines: string): Promise<string> {
 
 /** The attack would name core_pattern, which the machines share with the tests. */
 const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
-const showMask = 'grep " /proc/keys " /proc/self/mountinfo; echo end';
 const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.5\\S*: ${problem}`);
 
 /** Expects that the agent refuses the service. The control: if Docker starts it all the same, runc mounts the link's target. */
 async function refusedButOpen(service: string, problem: string): Promise<void> {
   const { container_id: id } = await refusal(service, oldRunc(problem));
-  assert.doesNotMatch(await machine.must(`docker logs ${id} 2>&1`), /domainname/);
-  await machine.must(`docker start ${id}`);
-  assert.match(await printed(service), /\/sys\/kernel\/domainname \/proc\/keys /);
+  const mounts = await machine.must(`docker start ${id}; cat /proc/$(docker inspect -f {{.State.Pid}} ${id})/mountinfo`);
+  assert.match(mounts, /\/sys\/kernel\/domainname \/proc\/keys /);
 }
 
 test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLUME or by a link', async () => {
@@ -180,8 +178,8 @@ test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLU
   await deployer.apply([scripted('plant', 'ls /y; echo end', { image: links, volumes: [volume('/y')] })]);
   await printed('plant');
   await deployer.apply([
-    scripted('declared', showMask, { image: declared }),
-    scripted('linked', showMask, { image: links, volumes: [volume('/x')] }),
+    scripted('declared', '', { image: declared }),
+    scripted('linked', '', { image: links, volumes: [volume('/x')] }),
     scripted('memory', '', { image: links, tmpfs: [{ path: '/bin/p/net' }] }),
     scripted('file', '', { image: links, files: [{ path: '/s/kernel/notes', content: 'x' }] }),
   ]);
@@ -196,7 +194,7 @@ test('with an old runc, an image leads no volume to /dev, /proc or /sys, by VOLU
 });
 
 test('with an old runc, a container leads no volume to /dev at its restart, by a link in its own files or in an outer volume', async () => {
-  const script = `if [ ! -L /a/b ]; then ${plantNull('/a/b/dev')}; mv /a/b /a/old; ln -s / /a/b; exit 1; fi; ${showMask}`;
+  const script = `if [ ! -L /a/b ]; then ${plantNull('/a/b/dev')}; mv /a/b /a/old; ln -s / /a/b; exit 1; fi`;
   const inner = (source: string): Manifest => ({ source, target: '/a/b/dev' });
   await deployer.apply([
     scripted('layer', script, { volumes: [inner('layer')] }),

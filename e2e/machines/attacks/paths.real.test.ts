@@ -204,10 +204,7 @@ test('with an old runc, a container leads no volume to /dev at its restart, by a
 });
 
 test('with an old runc, no mount goes into a volume while another container can swap its target; nested volumes and honest links work', async () => {
-  const image = await imageWith(
-    'modules',
-    'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run; ln -s /dev /app/link\nVOLUME /app/modules',
-  );
+  const image = await imageWith('modules', 'RUN mkdir -p /run /var /app/modules; ln -s /run /var/run\nVOLUME /app/modules');
   const app = { source: 'app', target: '/app' };
   const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
   const web = (name: string): Manifest =>
@@ -220,8 +217,8 @@ test('with an old runc, no mount goes into a volume while another container can 
   await printed('reader');
   for (const service of ['first', 'second']) assert.equal(await printed(service), '3\n');
 
-  const swap =
-    'cd /app; echo swaps; echo end; while :; do mv modules old; mv link modules; usleep 1000; mv modules link; mv old modules; usleep 1000; done';
+  const turn = 'rm -rf modules; ln -s /dev modules; usleep 20000; rm -rf modules; mkdir modules; usleep 20000';
+  const swap = `cd /app; echo swaps; echo end; while :; do ${turn}; done`;
   await deployer.apply([scripted('swapper', swap, { volumes: [app] })]);
   await printed('swapper');
   await deployer.apply([web('third')]);

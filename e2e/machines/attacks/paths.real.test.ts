@@ -164,7 +164,7 @@ async function imageWith(name: string, lines: string): Promise<string> {
 const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
 const oldRunc = (problem: string): RegExp => new RegExp(`could not start the container safely with runc 1\\.1\\.5\\S*: ${problem}`);
 
-/** Expects that the agent refuses the service. The control: if Docker starts it all the same, runc mounts the link's target. */
+/** Expects that the agent refuses the service. The control: if Docker still starts it, runc mounts the link's target. */
 async function refusedButOpen(service: string, problem: string): Promise<void> {
   const { container_id: id } = await refusal(service, oldRunc(problem));
   const mounts = await machine.must(`docker start ${id}; cat /proc/$(docker inspect -f {{.State.Pid}} ${id})/mountinfo`);

@@ -227,7 +227,7 @@ test('with an old runc, no mount goes into a volume while another container can 
   // The control: without the agent, a volume ends up on /dev, and hides what runc has mounted there.
   const mounts = '-v app:/app -v raced:/app/modules';
   await waitFor('runc to follow the link', () =>
-    machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue`),
+    machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue && echo hidden`),
   );
   await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
 });

@@ -94,7 +94,9 @@ test('a deployer mounts no volume that is bound to /etc, anonymous, or of anothe
   }
   assert.match(await printed('own'), /No such file/);
 
-  const external = reading('external', { source: 'settings', external: true });
+  // A grant reserves its volumes, so it needs one that no other service names.
+  await machine.must('docker volume create -o type=none -o o=bind -o device=/etc granted');
+  const external = reading('external', { source: 'granted', external: true });
   assert.equal((await deployer.tryApply([external], '--allow-host-access')).code, 2);
   await grant(external, reading('missing', { source: 'missing', external: true }));
   assert.equal(await printed('external'), 'node-1\n');

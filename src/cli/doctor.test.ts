@@ -31,7 +31,11 @@ const agentConfig = join(dir, 'node-agent.toml');
 const socket = join(dir, 'docker.sock');
 const engine = createServer((request, answer) =>
   answer.end(
-    JSON.stringify(request.url === '/info' ? { LiveRestoreEnabled: true } : { Version: '28.2.2', Components: [{ Name: 'Engine' }] }),
+    JSON.stringify(
+      request.url === '/info'
+        ? { LiveRestoreEnabled: true }
+        : { Version: '28.2.2', Components: [{ Name: 'Engine' }, { Name: 'runc', Version: '1.3.3' }] },
+    ),
   ),
 );
 const authorities = createAuthorities({ clusterId: 'demo', now });

@@ -89,7 +89,7 @@ function boundAt(words: string): ErrorFacts {
 const pullProblems: readonly [RegExp, string][] = [
   [/no space left|disk quota/i, 'no space left on device'],
   [/no such host|server misbehaving|lookup \S+( on \S+)?: /i, 'the name of the registry was not found'],
-  [/connection refused/i, 'connection refused; a registry must not lead to a loopback or link-local address'],
+  [/connection refused/i, 'connection refused: the registry is down, or it leads to another local address'],
   [/no route to host|network is unreachable/i, 'the network of the registry is unreachable'],
   [/timeout|deadline exceeded/i, 'the connection to the registry timed out'],
   [/HTTP response to HTTPS client/i, 'the registry answers without TLS'],

@@ -350,3 +350,27 @@ test('only an operator frees a service from the grant of its alias', async () =>
   assert.match((await apply(context, [other])).join(), /^0,.*grant\/mon-other deleted/s);
   assert.equal((await apply(deployerOf(context), [changed]))[0], 0);
 });
+
+test('a volume that a grant reserves anew is no longer open to the later revisions of another service', async () => {
+  const context = await cluster();
+  await putAs(context, keyOf('demo', 'grant', 'plain'), { service: 'plain', access: ['data:data'], later_revisions: true });
+  await apply(context, [sharing]);
+  assert.match((await apply(context, [trusting], allow)).join(), /^2,.*service\/plain uses data:data/s);
+  assert.equal((await apply(context, [trusting, sharing], allow))[0], 0);
+  assert.equal((await apply(deployerOf(context), [withRun({ command: ['evil'] }, sharing)]))[0], 2);
+});
+
+test('a stack is granted as a whole: with its jobs, and without the services that it prunes', async () => {
+  const context = await cluster();
+  const file = join(directory, 'shared.yaml');
+  const deploy = (services: object, ...flags: string[]) => {
+    writeFileSync(file, JSON.stringify({ services, volumes: { data: {} } }));
+    return run(context, ['stack', 'deploy', 'shop', '-f', file, ...flags]);
+  };
+  const writer = { image: 'app:1', expose: [80], volumes: ['data:/data'] };
+  assert.equal((await deploy({ old: writer }))[0], 0);
+  const waits = { init: { condition: 'service_completed_successfully' } };
+  const services = { init: writer, web: { ...writer, volumes: ['data:/data', '/srv:/srv'], depends_on: waits } };
+  assert.match((await deploy(services, allow)).join(), /^2,.*service\/shop-old uses data:shop_data/s);
+  assert.match((await deploy(services, allow, '--prune')).join(), /^0,.*grant\/shop-init created.*grant\/shop-web created/s);
+});

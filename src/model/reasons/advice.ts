@@ -111,9 +111,11 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   node_unknown: 'apply or fix the Node record that it names',
   port_conflict: 'give one of the instances another port, or delete it',
   image_differs: ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
-  grant_missing: (_, { service }) =>
-    `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
-  ungranted_writer: 'wait, or end its container on its node; then check what it has written to the volume',
+  grant_missing: (_, { lacks, service }) =>
+    lacks === 'revision'
+      ? `correct the service, or return to that revision as an operator: photoncloud-ctl rollout undo ${service}`
+      : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+  ungranted_writer: 'nothing: that instance is stopping',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
   waiting_for_dependency: 'see why the other service is not ready, or remove it from `after`',

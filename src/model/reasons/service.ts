@@ -10,6 +10,7 @@ const grantedInstead: Readonly<Record<string, string>> = {
   spec: 'another image, command or setting',
   image: 'another digest of its image',
   placement: 'a narrower placement',
+  revision: 'the requested revision, not for the previous one',
 };
 
 export const serviceReasons = {
@@ -65,7 +66,7 @@ export const serviceReasons = {
   }),
   ungranted_writer: row(
     { instance: 'text', volume: 'text' },
-    ({ instance, volume }) => `waits until ${instance} has stopped: it has no grant, and still mounts the volume ${volume}`,
+    ({ instance, volume }) => `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
   ),
   // Its dependencies and its rollout.
   waiting_for_dependency: row({ services: 'texts', problems: 'texts' }, ({ problems }) => `waits for ${problems.join('; ')}`),

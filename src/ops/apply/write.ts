@@ -162,12 +162,18 @@ async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue 
 
 /**
  * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of the changes, then
- * those of the grants that they need. Throws as `confirmedGrants`, before the first write.
+ * those of the grants that they need. Throws as `confirmedGrants`, before the first write. `planned`: its result for an
+ * operation of which these changes are only a part.
  */
-export async function writeChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Written[]> {
+export async function writeChanges(
+  context: OpContext,
+  changes: readonly Change[],
+  consent: Consent = {},
+  planned?: readonly GrantChange[],
+): Promise<Written[]> {
   const results = new Map<Manifest, Written>();
   const granted: Written[] = [];
-  let grants = await confirmedGrants(context, changes.map(subjectOf), consent);
+  let grants = planned ?? (await confirmedGrants(context, changes.map(subjectOf), consent));
   let open = [...changes];
   // The first record of each kind: rights depend on nothing else.
   const kinds = new Map(

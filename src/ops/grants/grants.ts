@@ -39,7 +39,10 @@ async function listedGrant(records: GrantRecords, found: Found): Promise<ListedG
   if (!grant) return { service: name, access: [], state: 'invalid', ...common };
   const [service] = await records.valid('service', name);
   const workload = service && requestedWorkload(service, await records.requested(service));
-  if (!service || !workload?.access.length) return { ...grant, state: 'unused', ...common };
+  // Its own grant may still reserve a volume for a previous revision that has ended.
+  const isNeeded =
+    service && (using.length > 0 || requestedWorkload(service, { ...(await records.requested(service)), reserved }).access.length > 0);
+  if (!isNeeded || !workload?.access.length) return { ...grant, state: 'unused', ...common };
   const gap = requestGap(grant, service, workload);
   return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };
 }

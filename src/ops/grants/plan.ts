@@ -48,8 +48,8 @@ export interface GrantPlan {
   mayGrant: boolean;
 }
 
-/** `isUndo`: as in `ServiceChange`. */
-export type GrantOptions = Consent & { isUndo?: boolean };
+/** `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. */
+export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[] };
 
 /** Writes nothing. Throws `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not cover its service. */
 export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
@@ -73,20 +73,28 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
-  if (hasGrants && plan.mayGrant) await checkOthers(context, records, subjects);
+  if (hasGrants && plan.mayGrant)
+    await checkOthers(context, records, [
+      ...subjects.flatMap((one) => (one.kind === 'service' && serviceOf(one)) || []),
+      ...(options.deleted ?? []),
+    ]);
   return plan;
 }
 
 /** The instances of another service would stop if a grant reserved what it uses. A deployer may have written it, so it is never granted along. */
-async function checkOthers(context: OpContext, records: GrantRecords, subjects: readonly Subject[]): Promise<void> {
-  const [before, after] = [reservedBy(await new GrantRecords(context).valid('grant')), await records.reserved()];
+async function checkOthers(context: OpContext, records: GrantRecords, own: readonly string[]): Promise<void> {
+  const stored = await new GrantRecords(context).valid('grant');
+  const before = { grants: stored, reserved: reservedBy(stored) };
+  const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
-  const own = subjects.flatMap(({ kind, record }) => (kind === 'service' ? [(record as Service).name] : []));
-  const [services, grants] = await Promise.all([records.valid('service'), records.valid('grant')]);
+  const services = await records.valid('service');
   const others = services.flatMap((service) => {
-    const grant = grants.find((one) => one.service === service.name);
-    const [had, has] = [before, after].map((reserved) =>
-      requestGap(grant, service, requestedWorkload(service, { reserved, registered: [], revisions: [] })),
+    const [had, has] = [before, after].map(({ grants, reserved }) =>
+      requestGap(
+        grants.find((one) => one.service === service.name),
+        service,
+        requestedWorkload(service, { reserved, registered: [], revisions: [] }),
+      ),
     );
     return own.includes(service.name) || had || !has ? [] : [{ name: service.name, access: has.access.filter(isIndirect) }];
   });
@@ -122,7 +130,8 @@ async function changeOfService(
   if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0)) return undefined;
   const { registered } = await records.requested(after);
   if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0) return undefined;
-  const [[grant], revisions] = await Promise.all([records.valid('grant', name), records.valid('revision', name)]);
+  const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
+  const grant = grants.find(({ service }) => service === name);
   return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions }, carrier: carrier.key };
 }
 

@@ -1,6 +1,6 @@
 // Reads the records that decisions about grants need.
 // Guarantees: lists each kind at most once, and only if a decision asks for it.
-import type { Service } from '#model/generated.ts';
+import type { Grant, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/context.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
-import { type InUse, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
+import { grantsDuring, type InUse, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
 import { type Reserved, reservedBy } from '#plan/access/reserved.ts';
 
 /** A record that an operation is about to write. */
@@ -25,6 +25,7 @@ export class GrantRecords {
   readonly #lists = new Map<Kind, Promise<Found[]>>();
   readonly #laterRevisions: boolean;
   #reserved: Promise<Reserved> | undefined;
+  #grants: Promise<Grant[]> | undefined;
   #mayGrant: Promise<boolean> | undefined;
 
   constructor(context: OpContext, pending: readonly Pending[] = [], laterRevisions = false) {
@@ -52,12 +53,20 @@ export class GrantRecords {
 
   /** What is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
   reserved(): Promise<Reserved> {
-    const services = this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
     return (this.#reserved ??= this.valid('grant').then(async (grants) => {
       const stored = reservedBy(grants);
       const isUnchanged = stored.names.length > 0 && !(await this.mayGrant());
-      return isUnchanged ? stored : reservedAfter(grants, services, this.#laterRevisions);
+      return isUnchanged ? stored : reservedAfter(grants, this.#services(), this.#laterRevisions);
     }));
+  }
+
+  /** The grants as they count for the pending services. */
+  grants(): Promise<Grant[]> {
+    return (this.#grants ??= this.valid('grant').then((grants) => grantsDuring(grants, this.#services(), this.#laterRevisions)));
+  }
+
+  #services(): Service[] {
+    return this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
   }
 
   async requested({ name, run }: Service): Promise<Requested> {

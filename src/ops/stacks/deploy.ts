@@ -12,7 +12,7 @@ import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';
-import { confirmedGrants } from '#ops/grants/plan.ts';
+import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { createRun, runRows } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/records/change.ts';
@@ -55,7 +55,7 @@ async function* planStack(
 export async function* diffStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const { changes, left } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
-  return { ...(await previewChanges(context, changes, input)), warnings };
+  return { ...(await previewChanges(context, changes, grantOptionsOf(input, left))), warnings };
 }
 
 /**
@@ -65,9 +65,10 @@ export async function* diffStack(context: OpContext, input: DeployInput): AsyncG
  */
 export async function* deployStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
   const { changes, left, present } = yield* planStack(context, input);
-  await confirmedGrants(context, changes.map(subjectOf), input);
+  const options = grantOptionsOf(input, left);
+  const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   yield { type: 'planned', changes: changes.map(plannedOf) };
-  const written = yield* write(context, changes, input);
+  const written = yield* write(context, changes, options, grants);
   if (!isComplete(written)) return written;
   const prune = input.prune === true;
   if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
@@ -76,6 +77,10 @@ export async function* deployStack(context: OpContext, input: DeployInput): Asyn
   const records = await Promise.all(found.map((one) => deleteFound(context, one)));
   yield { type: 'deleted', records };
   return [...written, ...records];
+}
+
+function grantOptionsOf(input: DeployInput, left: Leftovers): GrantOptions {
+  return { ...input, deleted: input.prune === true ? left.services.map(({ name }) => name) : [] };
 }
 
 const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
@@ -110,10 +115,15 @@ function refuseForeign(stack: string, changes: readonly Change[]): void {
 }
 
 /** Jobs start before the services that wait for them change: these would otherwise start after a run of the previous revision. */
-async function* write(context: OpContext, changes: readonly Change[], consent: Consent): AsyncGenerator<StackEvent, Written[]> {
+async function* write(
+  context: OpContext,
+  changes: readonly Change[],
+  consent: Consent,
+  grants: readonly GrantChange[],
+): AsyncGenerator<StackEvent, Written[]> {
   const isFirst = (change: Change): boolean => !isService(change) || isJob(change);
   const others = changes.filter((change) => !isFirst(change));
-  const first = await writeChanges(context, changes.filter(isFirst), consent);
+  const first = await writeChanges(context, changes.filter(isFirst), consent, grants);
   yield { type: 'written', records: first };
   if (!isComplete(first)) {
     const message = 'The other services were not changed, because they come after jobs and policies; to continue, deploy again';
@@ -126,7 +136,7 @@ async function* write(context: OpContext, changes: readonly Change[], consent: C
     runs.push(run);
     yield { type: 'written', records: [run] };
   }
-  const last = await writeChanges(context, others, consent);
+  const last = await writeChanges(context, others, consent, grants);
   yield { type: 'written', records: last };
   return [...first, ...last, ...runs];
 }

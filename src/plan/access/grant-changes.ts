@@ -65,6 +65,17 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
   return withServices(withServices(nothingReserved));
 }
 
+/**
+ * The grants as they count for an operator's change of these services. One for later revisions loses each volume that the change reserves
+ * anew: the operator allowed it when no app trusted that volume.
+ */
+export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
+  const current = grants.map(({ previous: _previous, ...grant }) => grant);
+  const before = reservedBy(current).volumes;
+  const lost = reservedAfter(current, services, laterRevisions).volumes.flatMap((one) => (before.includes(one) ? [] : `data:${one}`));
+  return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter((one) => !lost.includes(one)) } : grant));
+}
+
 /** A change of a service, or of its registered instances. */
 export interface ServiceChange extends Requested {
   grant: Grant | undefined;

@@ -115,6 +115,9 @@ export interface GrantGap {
   access: string[];
 }
 
+/** `revision`: the grant does not cover the previous revision, which a rollout keeps or restores. */
+export type StartGap = GrantGap | { lacks: 'revision'; access: string[] };
+
 type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>;
 
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
@@ -143,7 +146,7 @@ export function runGap(grant: Grant | undefined, workload: Workload): GrantGap |
 }
 
 /** The reason with which a workload waits for its grant. */
-export function grantMissing(service: string, { spec }: Workload, { access, lacks }: GrantGap): Reason<'grant_missing'> {
+export function grantMissing(service: string, { spec }: Workload, { access, lacks }: StartGap): Reason<'grant_missing'> {
   // As much as the details of a reason may have.
   return reasonOf('grant_missing', { service, lacks, access: access.slice(0, 64).map((one) => one.slice(0, 1024)), spec_sha256: spec });
 }

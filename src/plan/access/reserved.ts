@@ -27,19 +27,20 @@ type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>
 export function reservedBy(grants: readonly Holder[]): Reserved {
   const open = new Set(grants.map(claimOf));
   const [volumes, callers] = [new Set<string>(), new Set<string>()];
+  const names: [string, string[]][] = [];
+  // Two services can be in the same stack only if their names begin with the same word.
+  const mayBeCalled = (service: string): boolean => [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
   for (let before = -1; before !== open.size; ) {
     before = open.size;
     for (const claim of open) {
-      if (claim.hasOnlyData && !claim.volumes.some((one) => volumes.has(one))) continue;
+      const isTrusted = claim.volumes.some((one) => volumes.has(one)) || (claim.names.length > 0 && mayBeCalled(claim.service));
+      if (!claim.hasHostAccess && !isTrusted) continue;
       open.delete(claim);
+      if (claim.names.length > 0) names.push([claim.service, claim.names]);
       callers.add(claim.service);
       for (const one of claim.volumes) volumes.add(one);
     }
   }
-  const names = grants.flatMap(({ access, later_revisions: isLater, service }) => {
-    const own = isLater ? [] : access.filter(isName);
-    return own.length === 0 ? [] : [[service, own] as const];
-  });
   return { volumes: [...volumes].sort(), callers: [...callers].sort(), names: names.sort(([a], [b]) => (a < b ? -1 : 1)) };
 }
 
@@ -49,10 +50,11 @@ export function isName(access: string): boolean {
 }
 
 function claimOf({ access, later_revisions: isLater, previous = [], service }: Holder) {
-  const all = [...(isLater ? [] : access), ...previous.flatMap((one) => one.access)].map(parseAccess);
+  const own = isLater ? [] : access;
+  const all = [...own, ...previous.flatMap((one) => one.access)];
   // An external volume that does not exist yet could be created by a confined service.
-  const volumes = all.flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [value] : []));
-  return { service, volumes, hasOnlyData: all.every(({ kind }) => kind === 'data') };
+  const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [value] : []));
+  return { service, volumes, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
 }
 
 /** The cluster's volumes that a run spec mounts, by name. */

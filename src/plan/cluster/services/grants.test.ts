@@ -119,7 +119,7 @@ describe('a service with host access', () => {
     const before = cluster.assignments('web');
     const confined = serviceOf('web', { replicas: 2, update: { paused: true }, placement: { constraints: ['zone==a'] } });
     change(cluster, { ...confined, pre_stop: { path: '/containers/create' } });
-    assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['rollout_paused', 'spec']]);
+    assert.deepEqual([cluster.assignments('web'), lacksOf(cluster)], [before, ['rollout_paused', 'revision']]);
     change(cluster, { ...confined, placement: { constraints: ['zone==b'] } });
     assert.deepEqual(cluster.assignments('web'), before);
     assert.ok(lacksOf(cluster).includes('placement'));

@@ -12,6 +12,7 @@ import {
   isWithinPlacement,
   requestGap,
   runGap,
+  type StartGap,
   type Workload,
   workloadOfAssignment,
   workloadOfService,
@@ -30,7 +31,7 @@ export function grantWait(
   context: PlanContext,
   service: string,
   workload: Workload,
-  gapIn = (grant: Grant | undefined): GrantGap | undefined => runGap(grant, workload),
+  gapIn = (grant: Grant | undefined): StartGap | undefined => runGap(grant, workload),
 ): Explained | undefined {
   if (workload.access.length === 0) return undefined;
   const { grants, invalid } = context.snapshot.tables;
@@ -67,12 +68,12 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
   const image = imageDigest ?? spec.run.image;
   const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
   const elsewhere: GrantGap = { lacks: 'placement', access: workload.access };
-  const wait = grantWait(
-    context,
-    service.name,
-    workload,
-    (grant) => runGap(grant, workload) ?? (grant && isWithinPlacement(grant, service) ? undefined : elsewhere),
-  );
+  const wait = grantWait(context, service.name, workload, (grant) => {
+    const gap = runGap(grant, workload);
+    if (!gap) return grant && isWithinPlacement(grant, service) ? undefined : elsewhere;
+    const isPrevious = service.kind !== 'job' && workloadOfService(service, context.reserved).spec !== workload.spec;
+    return isPrevious ? { ...gap, lacks: 'revision' } : gap;
+  });
   return wait ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
 }
 

@@ -148,3 +148,22 @@ test('a granted service starts only when the last confined instance on its volum
   cluster.settle();
   assert.deepEqual([stateOf(cluster, 'mon-agent'), cluster.assignments('writer')], [[1], []]);
 });
+
+test('grants for aliases reserve nothing once no service of their stack has access to a machine', () => {
+  const named = ['mon-a', 'mon-b'].map((service) => ({ service, access: [`data:${service}`, 'name:a.example'] }));
+  assert.deepEqual(reservedBy([...named, { service: 'shop-a', access: ['pid'] }]), { volumes: [], callers: ['shop-a'], names: [] });
+});
+
+test('a rollout does not return to a confined revision on a reserved volume, and says how an operator does', () => {
+  const update = { auto_rollback: true, deadline_s: 30 };
+  const cluster = clusterOf({ ...mounting('mon-agent', 'scripts'), update });
+  const { access, spec = '' } = workloadOfService(granted, reservedIn(cluster.tables));
+  cluster.put('grant', { service: granted.name, access, spec_sha256: spec });
+  put(cluster, { ...granted, update, placement: { roles: ['absent'] } });
+  cluster.pass(60);
+  put(cluster);
+  assert.deepEqual(
+    cluster.status('mon-agent')?.blocked.flatMap(({ details }) => details?.['lacks'] ?? []),
+    ['revision'],
+  );
+});

@@ -351,7 +351,7 @@ test('only an operator frees a service from the grant of its alias', async () =>
   assert.equal((await apply(deployerOf(context), [changed]))[0], 0);
 });
 
-test('a volume that a grant reserves anew is no longer open to the later revisions of another service', async () => {
+test('a volume that a new grant reserves is no longer open to the later revisions of another service', async () => {
   const context = await cluster();
   await putAs(context, keyOf('demo', 'grant', 'plain'), { service: 'plain', access: ['data:data'], later_revisions: true });
   await apply(context, [sharing]);

@@ -66,8 +66,8 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
 }
 
 /**
- * The grants as they count for an operator's change of these services. One for later revisions loses each volume that the change reserves
- * anew: the operator allowed it when no app trusted that volume.
+ * The grants as they count for an operator's change of these services. One for later revisions loses each volume that only the change
+ * reserves: the operator allowed it when no app trusted that volume.
  */
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);

@@ -69,6 +69,8 @@ const attempts = (): Record<string, string> => ({
   'a port on 0.0.0.0': connect(7001, '0.0.0.0'),
   "a port on the machine's address": connect(7001, cluster.first.ip),
   "a container on Docker's own bridge": `curl -s http://${foreignContainer}:8080/ >/dev/null && echo reached`,
+  'a port that Docker publishes on its bridge': 'curl -s http://172.17.0.1:7051/ >/dev/null && echo reached',
+  "a port that Docker publishes on the machine's address": `curl -s http://${cluster.first.ip}:7052/ >/dev/null && echo reached`,
   'a UDP port on loopback': send(7001, '127.0.0.1'),
   'a UDP port, by a broadcast': send(7001, '255.255.255.255'),
   'the command line of the agent': 'grep -qs "photoncloud-agen[t]" /proc/*/cmdline && echo reached',
@@ -128,7 +130,8 @@ before(async () => {
     echo reached | tee /srv/public/file /etc/public /tmp/public /dev/shm/public
     ipcmk --shmem 4096
     systemd-run node -e ${quote(listeners)}`);
-  const id = (await cluster.first.must(`docker run --detach ${busyboxImage}`)).trim();
+  const published = `--publish 172.17.0.1:7051:8080 --publish ${cluster.first.ip}:7052:8080`;
+  const id = (await cluster.first.must(`docker run --detach ${published} ${busyboxImage}`)).trim();
   foreignContainer = (await cluster.first.must(`docker inspect --format '{{.NetworkSettings.IPAddress}}' ${id}`)).trim();
   await deployer.apply([
     appOf('confined', {}, { upstreams: [{ service: 'neighbour', bind: 7002 }] }),
@@ -169,7 +172,9 @@ test("a deployer's confined process reaches no file, socket, port or process of 
   assert.equal(await inApp('shadow', allAttempts()), `${Object.keys(attempts()).join('\n')}\ndone\n`, 'without confinement, all work');
   assert.equal(await inApp('confined', allAttempts()), 'done\n');
   assert.equal(await besideApp('confined', allAttempts()), 'done\n');
-  await deployer.apply([{ kind: 'Job', name: 'attempts', run: { driver: 'process', command: ['sh', '-c', allAttempts()] } }]);
+  // An argument has at most 4096 characters.
+  const command = ['sh', '-c', 'eval "$0$1"', allAttempts().slice(0, 4096), allAttempts().slice(4096)];
+  await deployer.apply([{ kind: 'Job', name: 'attempts', run: { driver: 'process', command } }]);
   assert.equal((await deployer.ctl(['job', 'run', 'attempts'])).code, 0);
   assert.equal((await deployer.ctl(['job', 'logs', 'attempts'])).stdout, 'done\n');
 });
@@ -295,6 +300,89 @@ test('a host_port takes no traffic from a program that runs, or that starts late
   assert.equal(await cluster.first.must(serve(7203, '127.0.0.1')), 'EADDRINUSE\n', 'a later program learns that the port is in use');
 });
 
+/** Starts a program of the machine on loopback, and returns when it answers. */
+async function startProgram(port: number, user = 'root'): Promise<void> {
+  const program = `require('http').createServer((_, response) => response.end('machine')).listen(${port}, '127.0.0.1')`;
+  await cluster.first.must(`systemd-run --unit program-${port} --uid ${user} node -e ${quote(program)}
+    until ss -Hltn sport = ${port} | grep -q .; do sleep 0.1; done`);
+}
+
+/** The answer at a port on loopback; empty if the kernel gives up after its second attempt. */
+function answerAt(port: number): string {
+  const script = `socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1); connect(S, sockaddr_in(${port}, INADDR_LOOPBACK)) or exit;
+    syswrite(S, "GET / HTTP/1.0\\r\\n\\r\\n"); @lines = <S>; print $lines[-1]`;
+  return `perl -MSocket -e ${quote(script)}`;
+}
+
+const openTo = (service: string): Manifest => ({
+  kind: 'MTLSPolicy',
+  policy_id: `to-${service}`,
+  environment: 'prod',
+  source_service: '*',
+  target_service: service,
+  mode: 'disabled',
+  mtls_required: false,
+  access: 'allow',
+});
+
+async function meshAddressOf(service: string): Promise<string> {
+  const [text = ''] = (await readStore(cluster, `assignments/node-1/${service}/`)).records.values();
+  const { addr, port } = (JSON.parse(text) as { mesh: { bind: { addr: string; port: number } } }).mesh.bind;
+  return `${addr}:${port}`;
+}
+
+test('the sidecar publishes no program at the host_port of an app that could not start', async () => {
+  for (const port of [7301, 7302, 7303]) await startProgram(port);
+  const apps = [
+    appOf('main-port', { host_port: 7301 }),
+    appOf('extra-port', {}, { extra_ports: [{ port: 9000, host_port: 7302 }] }),
+    appOf('own-port', { host_port: 9100 }),
+    containerAt('box-port', 7303),
+  ];
+  const names = apps.map(({ name }) => String(name));
+  await deployer.apply([...apps, ...names.map(openTo), appOf('free-port', { host_port: 7304 }), openTo('free-port')]);
+  for (const name of names) await reasonOf(name, /in use|already|belongs to/);
+  const call = async (service: string): Promise<string> =>
+    (await cluster.first.run(`curl -fs -d 'echo app' http://${await meshAddressOf(service)}/healthz`)).stdout;
+  await waitFor('the app with a free port', async () => (await call('free-port')) === 'app\n');
+  for (const name of names) assert.equal(await call(name), '', name);
+  const sidecar = await cluster.first.must(`ss -Hltnp src ${await meshAddressOf('free-port')} | grep -oP 'pid=\\K\\d+' | head -1`);
+  const asSidecar = `setpriv --reuid $(ps -o uid= -p ${sidecar.trim()})`;
+  for (const port of [7301, 7302]) {
+    assert.equal(await cluster.first.must(`${asSidecar} ${answerAt(port)}`), '');
+    for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(port), { user }), 'machine');
+  }
+  assert.equal(await cluster.first.must(`${asSidecar} ${answerAt(7303)}`), 'machine', 'at a port of no process');
+  await deployer.ctl(['delete', 'service', 'own-port']);
+});
+
+test('the sidecar publishes no program that takes the port of a crashed process', async (t) => {
+  await deployer.apply([appOf('crashes', { host_port: 7305 }), openTo('crashes')]);
+  await readyInstances(cluster, 'crashes', 1);
+  const call = `curl -fs -d 'echo app' http://${await meshAddressOf('crashes')}/`;
+  await waitFor('the app', async () => (await cluster.first.run(call)).stdout === 'app\n');
+  // The agent can't react: the rules must be there already.
+  await cluster.first.must('systemctl kill --kill-whom main --signal STOP photoncloud-agent');
+  t.after(() => cluster.first.must('systemctl kill --kill-whom main --signal CONT photoncloud-agent'));
+  await cluster.first.must(`kill -9 $(ss -Hltnp sport = 7305 | grep -oP 'pid=\\K\\d+')
+    while ss -Hltn sport = 7305 | grep -q .; do sleep 0.1; done`);
+  await startProgram(7305);
+  assert.equal((await cluster.first.run(call)).stdout, '');
+});
+
+test('the upstream of a process silences no program at its port, and serves no other user', async () => {
+  await startProgram(7306, 'nobody');
+  const upstreams = [
+    { service: 'neighbour', bind: 7306 },
+    { service: 'confined', bind: 7307 },
+  ];
+  await deployer.apply([{ name: 'binds', run: { driver: 'process', command: ['sleep', '600'] }, upstreams }]);
+  await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7307'));
+  for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(7306), { user }), 'machine');
+  const connects = `perl -MSocket -e 'socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1); print connect(S, sockaddr_in(7307, INADDR_LOOPBACK)) ? "yes" : "no"'`;
+  assert.deepEqual([await cluster.first.must(connects), await cluster.first.must(connects, { user: 'helper' })], ['yes', 'no']);
+});
+
 test("no app gets a port of the cluster's programs, also where these do not listen", async () => {
   // The store listens only at the machine's address, so its port on loopback is as free as during a restart.
   assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
@@ -302,10 +390,12 @@ test("no app gets a port of the cluster's programs, also where these do not list
     containerAt('store', 2379),
     appOf('names', { host_port: 15_001 }),
     appOf('metrics', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] }),
+    serviceOf('gateway', { upstreams: [{ service: 'neighbour', bind: 2379 }] }, { image: busyboxImage }),
   ];
   await deployer.apply(claims);
   for (const { name } of claims) await reasonOf(String(name), /port \d+ belongs to a program of the cluster/);
   assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);
+  assert.equal(await cluster.first.must(`ss -Hltn sport = 2379 and not src ${cluster.first.ip}`), '');
   await cluster.first.must('curl -fsS http://127.0.0.1:9100/healthz', { user: 'helper' });
 });
 

@@ -20,7 +20,15 @@ import { listens } from './job.ts';
 import { controlAddress, hostPort, ipv6NetworkOf, localAddress, needsMesh, networkOf, portOf } from './service-addresses.ts';
 import { isReplaceDue, whyReplaced } from './certificates/replacement.ts';
 import { hasBundle } from './certificates/trust-bundle.ts';
-import { type CertificateView, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, type ProcessView } from './snapshot.ts';
+import {
+  type CertificateView,
+  instanceKey,
+  meshKey,
+  meshProcessOf,
+  type NodeAction,
+  type NodeSnapshot,
+  type ProcessView,
+} from './snapshot.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;
@@ -43,11 +51,23 @@ function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<s
   return services;
 }
 
+/** Whether a port of the machine may be that of another program: the app never started, or can't start again. */
+function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
+  const { assignment, name, refusal, unit } = work;
+  if (!assignment.managed) return false;
+  if (!unit.known) return !mesh.files.get(assignment.service)?.includes(`id = "${assignment.instance_id}"`);
+  // After a crash it stays listed: it may start again while the store is unreachable, when the file does not change.
+  if (unit.value?.state === 'exited')
+    return isLeaving(work) || refusal !== undefined || waits.get(instanceKey(name))?.code === 'port_taken';
+  return unit.value?.state !== 'running';
+}
+
 /** Empty if no calls can reach the app yet. */
-function instanceTable({ work, draining }: MeshWork, network: UnitNetwork | undefined): object[] {
+function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): object[] {
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
   const app = appEndpoint(work, network);
   if (!app || !mesh.bind || !listens(work.assignment)) return [];
+  if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const hasTcp = [protocol, ...extra.map((one) => one.protocol)].includes('tcp');
   const until = hasTcp ? drainEndsAt(work) : undefined;
@@ -89,7 +109,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   const upstream = upstreamTables(list, address);
   // While the engine does not answer, the container may run: it must not lose its entry.
   if (list.some(({ work }) => !work.unit.known && work.assignment.app && listens(work.assignment) && !appEndpoint(work))) return undefined;
-  const instance = list.flatMap((one) => instanceTable(one, network));
+  const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
   const protocol = list.find(({ work }) => work.assignment.protocol !== undefined)?.work.assignment.protocol;
   return `${stringify({
     service: {

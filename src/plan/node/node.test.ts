@@ -185,7 +185,8 @@ test('the agent gets the certificate first, then writes the configuration, then 
     seen.push(now);
     for (const action of planNode(state).actions) state = applied(state, action);
   }
-  assert.deepEqual(seen, [['issue_certificate', 'start_sidecar'], ['write_mesh_config'], [], [], []]);
+  // Without a bridge on this machine, the app has a port of the machine: the second file lists it, after its start.
+  assert.deepEqual(seen, [['issue_certificate', 'start_sidecar'], ['write_mesh_config'], ['write_mesh_config'], [], []]);
 });
 
 test('a sidecar with another program or settings is replaced; if that fails, its restart is not delayed', () => {

@@ -70,7 +70,8 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
 /** A port that the service has chosen on the machine, although a program of the cluster needs it. On the machine's network, a grant covers it. */
 export function ownPortOf({ ownPorts = [] }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
   if (assignment.run?.network === 'host') return undefined;
-  const upstreams = appAbilitiesOf(assignment)?.hasOwnNetwork ? [] : (assignment.mesh.upstreams ?? []);
+  // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
+  const { upstreams = [] } = assignment.mesh;
   return [...(assignment.managed ? hostPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) =>
     ownPorts.includes(port),
   );

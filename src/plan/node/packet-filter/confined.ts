@@ -91,6 +91,8 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     'oifname != "lo" accept',
     'meta l4proto { tcp, udp } th dport 53 accept',
     `ct status dnat ct original ip daddr ${range} accept`,
+    // A port that Docker publishes: its packets never reach the input chain.
+    'ct status dnat reject',
     ...(ports.length === 0 ? [] : [`meta skuid . tcp dport ${setOf(ports)} ${remember} accept`]),
     // Only the input chain knows the receiver.
     ...services.flatMap(({ uids }, at) => {

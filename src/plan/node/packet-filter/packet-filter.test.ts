@@ -196,6 +196,37 @@ test('while a process runs, only its user accepts connections at its fixed port'
   assert.deepEqual([users('running'), users('exited')], [[`1000 . ${tool.app?.port}`], []]);
 });
 
+test("in any state of a process, only its user accepts the sidecars at its ports, except at the cluster's", () => {
+  const extra = [5432, 2379].map((port) => ({ protocol: 'tcp', mesh_port: 1, port, app_port: port, host_port: port }) as const);
+  const tool = { ...process('tool-0', 'tool', 'app'), extra_ports: extra };
+  const users = (filter: Partial<PacketFilterSnapshot>): string[] =>
+    elementsOf('called_users', rulesIn(node({}, filter, { assignments: [tool], ownPorts: [2379] })));
+  assert.deepEqual(users({ sidecarUid: 901 }), [`1000 . ${tool.app?.port}`, '1000 . 5432']);
+  assert.deepEqual(users({}), [], 'the sidecars are root, like other clients');
+});
+
+test('the sidecar gets the port of a process only if the process has started there', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const mesh = { ...nodeState().mesh, certificates: new Map([['tool', certificate]]) };
+  const isListed = (state?: 'created' | 'running' | 'exited', code?: string): boolean | undefined => {
+    const engines = { docker: undefined, process: { known: true, value: state ? [unit('tool-0', { state }, 'tool')] : [] } } as const;
+    const waits = new Map(code ? [['instance/tool/tool-0', { remainingMs: 1, code, message: 'no', failures: 1 }]] : []);
+    const { actions } = planNode(nodeState({ assignments: [process('tool-0', 'tool')], engines, mesh, waits }));
+    return actions.flatMap((one) => (one.kind === 'write_mesh_config' ? [one.content.includes('id = "tool-0"')] : []))[0];
+  };
+  assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
+  assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
+});
+
+test('the upstream of a process gets only rules that know both ends, also while its port closes', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const first = rulesIn(node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] }));
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', '"127.0.0.11:7600"']]) };
+  const closing = rulesIn(node(afterWrite(first), {}, { assignments: [tool], mesh }));
+  const setsWithPort = (rules = ''): string[] => [...rules.matchAll(/set (\w+) .* 7600/g)].map(([, name = '']) => name);
+  assert.deepEqual([setsWithPort(first), setsWithPort(closing)], [['upstream_ports', 'upstream_users'], ['upstream_ports']]);
+});
+
 test('the extra ports of a process are private like its main one, unless they are fixed', () => {
   const extra = { protocol: 'tcp', mesh_port: 1 } as const;
   const ports = [

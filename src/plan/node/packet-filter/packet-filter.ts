@@ -25,9 +25,10 @@ import {
   type LocalCaller,
   type NamedPort,
   type PrivatePort,
-  privateSidecarPortsIn,
+  closedSidecarPortsIn,
   type SidecarPort,
   tableText,
+  type UpstreamPort,
 } from './rules.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
 
@@ -97,7 +98,11 @@ export function arePortsPending(snapshot: NodeSnapshot, service: string): boolea
     .map(addressOf)
     .filter((address) => !file.includes(`"${address}"`));
   if (added.length === 0) return false;
-  const closed = new Set(privateSidecarPortsIn(filter.written?.rules ?? '').map(addressOf));
+  const closed = new Set(
+    closedSidecarPortsIn(filter.written?.rules ?? '')
+      .flat()
+      .map(addressOf),
+  );
   return added.some((address) => !closed.has(address));
 }
 
@@ -213,15 +218,20 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   });
   const users = ownUsers(snapshot);
   const others = range !== undefined && snapshot.mesh.isolation === 'node' ? portOfService('') : undefined;
-  const closing = closingPortsOf(snapshot, packetFilter);
+  const [closing = [], closingUpstreams = []] = closingPortsOf(snapshot, packetFilter);
+  const privatePorts = [...privatePortsOf(snapshot, packetFilter, users), ...closing.map((port) => ({ ...port, isApp: false }))];
+  const upstreams = [...processes(snapshot).flatMap((one) => upstreamPortsOf(snapshot, one)), ...closingUpstreams];
   return tableText({
     table: tableOf(clusterId, nodeId),
     agentUid: packetFilter.agentUid,
     ...(packetFilter.sidecarUid !== undefined && { sidecarUid: packetFilter.sidecarUid }),
     ...(range !== undefined && { range }),
     bridges,
-    privatePorts: [...privatePortsOf(snapshot, packetFilter, users), ...closing.map((port) => ({ ...port, isApp: false }))],
-    sidecarPorts: [...withSidecar(snapshot).flatMap((one) => sidecarPortsOf(snapshot, one)), ...closing],
+    privatePorts,
+    sidecarPorts: [...withSidecar(snapshot).flatMap((one) => exclusivePortsOf(snapshot, one)), ...closing],
+    // A service gets no rule for the private port of another one by claiming it.
+    upstreamPorts: upstreams.filter((one) => !privatePorts.some((other) => addressOf(other) === addressOf(one))),
+    calledPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
     fixedPorts: processes(snapshot).flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
@@ -271,7 +281,7 @@ function privatePortsOf(snapshot: NodeSnapshot, { caddy }: PacketFilterSnapshot,
     // A container on the machine's network is known by its cgroup.
     const ofProcess = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
     const uid = one.service === reservedService ? caddy.uid : ofProcess;
-    return sidecarPortsOf(snapshot, one).map((port): PrivatePort => ({ ...port, isApp: false, ...(uid !== undefined && { uid }) }));
+    return exclusivePortsOf(snapshot, one).map((port): PrivatePort => ({ ...port, isApp: false, ...(uid !== undefined && { uid }) }));
   });
   const ofApps = processes(snapshot).flatMap((one) => {
     const uid = uidOf(snapshot, one);
@@ -312,13 +322,41 @@ function fixedPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Rea
   return isRunning ? ports.map((port) => ({ ...port, uid })) : [];
 }
 
-/** Private ports of the last rules at which a sidecar may still listen. */
-function closingPortsOf({ mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[] {
-  const ports = privateSidecarPortsIn((view.known && view.value.written?.rules) || '');
-  if (ports.length === 0) return [];
+/**
+ * In any state of the process, so that a crash leaves no gap. Not if the sidecars share their user: the rules would also refuse the other
+ * clients of a program there. A process of root may listen as any user.
+ */
+function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid }: PacketFilterSnapshot, one: Assignment): FixedPort[] {
+  const uid = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
+  if (uid === undefined || uid === 0 || sidecarUid === agentUid) return [];
+  // The sidecars must still reach the store.
+  const ports = [...appPortsOf(one, true), ...appPortsOf(one, false)].filter(({ port }) => !snapshot.ownPorts?.includes(port));
+  return ports.map((port) => ({ ...port, uid }));
+}
+
+/** The ports of `closedSidecarPortsIn` for the last rules at which a sidecar may still listen. */
+function closingPortsOf({ mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[][] {
+  const lists = closedSidecarPortsIn((view.known && view.value.written?.rules) || '');
+  if (lists.flat().length === 0) return [];
   const isBehind = [...mesh.served].some(([service, { configDigest }]) => configDigest !== sha256Hex(mesh.files.get(service) ?? ''));
   const files = [...mesh.files.values()].join();
-  return ports.filter((port) => isBehind || files.includes(`"${addressOf(port)}"`));
+  return lists.map((ports) => ports.filter((port) => isBehind || files.includes(`"${addressOf(port)}"`)));
+}
+
+/** The ports of a process's `upstreams`. A deployer chooses them, so a program of the machine may already listen there. */
+function upstreamPortsOf(snapshot: NodeSnapshot, assignment: Assignment): UpstreamPort[] {
+  if (!appAbilitiesOf(assignment)?.usesMachineUsers) return [];
+  const uid = uidOf(snapshot, assignment);
+  const binds = new Set(assignment.mesh.upstreams?.map(({ bind }) => bind));
+  // No packet has a wildcard as its address.
+  const ports = sidecarPortsOf(snapshot, assignment).filter(({ address, port }) => binds.has(port) && !['0.0.0.0', '::'].includes(address));
+  return ports.map((port) => ({ ...port, ...(uid !== undefined && { uid }) }));
+}
+
+/** The other ports of its sidecar: no other program may use these. */
+function exclusivePortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
+  const upstreams = upstreamPortsOf(snapshot, assignment);
+  return sidecarPortsOf(snapshot, assignment).filter(({ port }) => !upstreams.some((one) => one.port === port));
 }
 
 /** The control port of a service, and those of its `upstreams`. */

@@ -5,6 +5,7 @@
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
+import { chosenPortRules, strangerRules, translatedRule } from './chosen-ports.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 
 /** The bridge of a service. */
@@ -39,6 +40,11 @@ export interface FixedPort extends SidecarPort {
   uid: number;
 }
 
+/** A port of a process's `upstreams`. There, only its user reaches the sidecar, and reaches nothing else. */
+export interface UpstreamPort extends SidecarPort {
+  uid?: number;
+}
+
 /** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
 export interface NamedPort extends SidecarPort {
   to: string;
@@ -64,6 +70,9 @@ export interface FilterFacts {
   privatePorts: readonly PrivatePort[];
   sidecarPorts: readonly SidecarPort[];
   fixedPorts: readonly FixedPort[];
+  /** Ports of processes at which only their user accepts the sidecars' connections. */
+  calledPorts?: readonly FixedPort[];
+  upstreamPorts?: readonly UpstreamPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
   /** Services with containers on the machine's network. */
@@ -89,16 +98,18 @@ export function tableText(facts: FilterFacts): string {
   return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
-/** The private ports of sidecars in a result of `tableText`. */
-export function privateSidecarPortsIn(rules: string): SidecarPort[] {
+/** The ports of sidecars that a result of `tableText` closes to other users: as private ports, and as those of `upstreams`. */
+export function closedSidecarPortsIn(rules: string): [privatePorts: SidecarPort[], upstreamPorts: SidecarPort[]] {
   const elementsOf = (name: string): Set<string> => {
     const lists = [...rules.matchAll(new RegExp(`^  set ${name}6? .* elements = \\{ (.*) \\};`, 'gm'))];
     return new Set(lists.flatMap(([, list = '']) => list.split(', ')));
   };
-  return [...elementsOf('private_ports').intersection(elementsOf('sidecar_ports'))].map((element) => {
-    const [address = '', port] = element.split(' . ');
-    return { address, port: Number(port) };
-  });
+  const portsOf = (elements: Set<string>): SidecarPort[] =>
+    [...elements].map((element) => {
+      const [address = '', port] = element.split(' . ');
+      return { address, port: Number(port) };
+    });
+  return [portsOf(elementsOf('private_ports').intersection(elementsOf('sidecar_ports'))), portsOf(elementsOf('upstream_ports'))];
 }
 
 function set(name: string, type: string, elements: readonly string[], flags = ''): string {
@@ -172,12 +183,23 @@ function bridgeSets(bridges: readonly FilteredBridge[]): string[] {
   ];
 }
 
+const at = ({ address, port }: SidecarPort): string => `${address} . ${port}`;
+
+/** The sets `NAME_ports`, `NAME_ports6` and `NAME_users`. */
+function portSets(name: string, ports: readonly UpstreamPort[] = []): string[] {
+  const [four, six] = byFamily(ports);
+  const users = ports.flatMap(({ port, uid }) => (uid === undefined ? [] : [`${uid} . ${port}`]));
+  return [
+    set(`${name}_ports`, 'ipv4_addr . inet_service', four.map(at)),
+    set(`${name}_ports6`, 'ipv6_addr . inet_service', six.map(at)),
+    set(`${name}_users`, 'uid . inet_service', users),
+  ];
+}
+
 function setsOf(facts: FilterFacts): string[] {
   const { agentUid, bridges, privatePorts, sidecarUid = agentUid } = facts;
-  const at = ({ address, port }: SidecarPort): string => `${address} . ${port}`;
   const [four, six] = byFamily(privatePorts);
   const [sidecars, sidecars6] = byFamily(facts.sidecarPorts);
-  const [fixed, fixed6] = byFamily(facts.fixedPorts);
   const apps = privatePorts.filter(({ address, isApp }) => isApp || address === '0.0.0.0' || address === '::');
   const [owned, owned6] = byFamily(apps.filter(({ uid }) => uid !== undefined));
   const owners = (ports: readonly PrivatePort[]): string[] =>
@@ -202,13 +224,9 @@ function setsOf(facts: FilterFacts): string[] {
     set('private_ports6', 'ipv6_addr . inet_service', six.map(at)),
     set('owned_apps', 'ipv4_addr . inet_service', owned.map(at)),
     set('owned_apps6', 'ipv6_addr . inet_service', owned6.map(at)),
-    set('fixed_ports', 'ipv4_addr . inet_service', fixed.map(at)),
-    set('fixed_ports6', 'ipv6_addr . inet_service', fixed6.map(at)),
-    set(
-      'fixed_users',
-      'uid . inet_service',
-      facts.fixedPorts.map(({ port, uid }) => `${uid} . ${port}`),
-    ),
+    ...portSets('fixed', facts.fixedPorts),
+    ...portSets('called', facts.calledPorts),
+    ...portSets('upstream', facts.upstreamPorts),
     set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
     set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
     ...(facts.extraPorts.length === 0 ? [] : [extraPortsMap(facts.extraPorts)]),
@@ -293,6 +311,7 @@ function strangersChain(): string {
     'ip6 daddr @gateways6 reject',
     'ip daddr . tcp dport @private_ports reject with tcp reset',
     'ip6 daddr . tcp dport @private_ports6 reject with tcp reset',
+    ...strangerRules,
     `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
   ];
   return [`  chain ${strangers} {`, ...rules.map((rule) => `    ${rule}`), '  }'].join('\n');
@@ -300,7 +319,7 @@ function strangersChain(): string {
 
 /** The ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
-  const sets = ['sidecar_ports', 'owned_apps'];
+  const sets = ['sidecar_ports', 'upstream_ports', 'owned_apps'];
   const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
@@ -339,6 +358,7 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       ...(range === undefined ? [] : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
       'ip daddr @gateways iifname . ip daddr != @own_gateway drop',
       'ip6 daddr @gateways6 iifname . ip6 daddr != @own_gateway6 drop',
+      ...strangerRules,
       'ip daddr . tcp dport @private_ports drop',
       'ip6 daddr . tcp dport @private_ports6 drop',
       'tcp dport @app_ports socket wildcard 1 drop',
@@ -357,9 +377,11 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'oifname @bridges meta nfproto ipv6 ct status dnat accept',
       'oifname @bridges drop',
     ]),
+    chain('chosen_ports', 'filter hook output priority mangle', chosenPortRules(sidecarUid, trustedUsers)),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
       open,
+      translatedRule,
       ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
       'oifname @bridges ct status dnat accept',

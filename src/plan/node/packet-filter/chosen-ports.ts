@@ -1,0 +1,33 @@
+// The rules for ports of the machine that belong to a process or its sidecar, but where another program may listen instead. Pure.
+// Guarantees: they decide by both ends of a connection, so that such a program keeps its own clients. A listener with a full queue answers
+// without its user, and is then refused.
+
+/** Bits of the connection mark: only the app may accept it; only the sidecar; any program but the sidecar. */
+const marks = { forApp: '0x04000000', forSidecar: '0x08000000', notForSidecar: '0x10000000' };
+const opens = 'tcp flags & (syn | ack) == syn';
+const accepts = 'tcp flags & (syn | ack) == syn | ack';
+
+const mark = (bit: string): string => `ct mark set ct mark | ${bit}`;
+const has = (bit: string): string => `ct mark & ${bit} != 0`;
+const to = (set: string): string[] => [`ip daddr . tcp dport @${set}`, `ip6 daddr . tcp dport @${set}6`];
+
+/** For the packets of callers that must not use the `upstreams` of a process. */
+export const strangerRules = to('upstream_ports').map((port) => `${opens} ${port} ${mark(marks.notForSidecar)}`);
+
+/** For an output chain after the translation of addresses: a port that Docker publishes is not that of a process. */
+export const translatedRule = `${has(marks.forApp)} ct status dnat meta l4proto tcp reject with tcp reset`;
+
+/** For an output chain of their own, before the translation of addresses. `trusted`: the set of users that reach everything. */
+export function chosenPortRules(sidecarUid: number, trusted: string): string[] {
+  return [
+    ...to('called_ports').map((port) => `${opens} meta skuid ${sidecarUid} ${port} ${mark(marks.forApp)}`),
+    `${accepts} ${has(marks.forApp)} meta skuid . tcp sport @called_users accept`,
+    ...to('upstream_ports').map((port) => `${opens} ${port} meta skuid . tcp dport @upstream_users ${mark(marks.forSidecar)} accept`),
+    ...strangerRules.map((rule) => `meta skuid != @${trusted} ${rule}`),
+    `${accepts} ${has(marks.forApp)} drop`,
+    `${accepts} ${has(marks.notForSidecar)} meta skuid != ${sidecarUid} accept`,
+    `${accepts} ${has(marks.notForSidecar)} drop`,
+    `${accepts} ${has(marks.forSidecar)} meta skuid ${sidecarUid} accept`,
+    `${accepts} ${has(marks.forSidecar)} drop`,
+  ];
+}

@@ -109,7 +109,7 @@ export class PullGuard {
 
   async #look(): Promise<void> {
     const sockets = await runTool('ss', ['-Htunp']).catch(() => undefined);
-    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out, this.#helpers);
+    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out);
     this.#looksLeft = isQuiet ? this.#looksLeft - 1 : quietLooks;
     this.#isLooking = false;
     if (this.#looksLeft > 0) this.#lookLater();

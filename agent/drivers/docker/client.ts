@@ -1,5 +1,6 @@
 // Creates clients of the Docker engine, and lists the parts of its API that PhotonCloud uses.
-// Guarantees: an error of a client names its request, so that it can tell what a proxy of the Docker socket refuses.
+// Guarantees: an error of a client names its request, so that it can tell what a proxy of the Docker socket refuses. No client
+// follows a redirect: the library would do so over TCP, to any address that the path names.
 import Docker from 'dockerode';
 
 /** The client does not negotiate a version. Docker 20.10 and newer support this one. */
@@ -62,7 +63,7 @@ export function dockerClient({ socketPath, timeout, version = apiVersion }: Clie
   // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body.
   modem.buildRequest = (request, context, body, done) =>
     context.hijack
-      ? build({ ...request, headers: attachHeaders }, { ...context, openStdin: false }, undefined, done)
-      : build(request, context, body, done);
+      ? build({ ...request, maxRedirects: 0, headers: attachHeaders }, { ...context, openStdin: false }, undefined, done)
+      : build({ ...request, maxRedirects: 0 }, context, body, done);
   return docker;
 }

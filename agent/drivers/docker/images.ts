@@ -12,6 +12,7 @@ import { fullReference, referenceOf, registryHostOf } from '#plan/shared/image.t
 import { labelNames } from './container-spec.ts';
 import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
+import { imageReference } from '#model/validation/startable.ts';
 
 /** A pull without progress for this long is aborted. */
 const silenceMs = 120_000;
@@ -156,6 +157,9 @@ export class DockerImages implements ImageStore {
   }
 
   async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {
+    // The name becomes a part of a URL, and a deployer can write any text to the store.
+    if (!imageReference.test(image))
+      throw new PhotonError('image_missing', `${JSON.stringify(image)} is not the name of an image`, { next: 'Correct run.image' });
     try {
       return await this.#options.unary.getImage(image).inspect();
     } catch (error) {

@@ -1,16 +1,19 @@
 // Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14).
 // Guarantees: an agent that is root checks each start, with the files that the container has by then. No other container with one of its
 // volumes is created or started between the check and the end of the start. If the check fails, only a current runc starts it.
-import { readFile, readlink } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { holdsEntry, type TargetMount, targetProblem } from '#plan/access/mount-targets.ts';
+import { type TargetMount, targetProblem } from '#plan/access/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import type { ContainerMounts } from './mounts.ts';
+import { harmlessFiles } from '#plan/access/host-access.ts';
 
 interface Mount extends TargetMount {
   /** Its content on this machine; absent if it begins empty. */
@@ -20,6 +23,10 @@ interface Mount extends TargetMount {
 
 /** Docker mounts these in every container. */
 const dockerFiles = ['/etc/hostname', '/etc/hosts', resolvConfTarget];
+const initFile = '/sbin/docker-init';
+
+/** Has an empty file for each shared volume. */
+const sharedDirectory = '/run/photoncloud-shared-volumes';
 
 export class MountTargets {
   readonly #docker: Docker;
@@ -41,7 +48,11 @@ export class MountTargets {
     const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !dockerFiles.includes(target));
     // Only root can read Docker's directories.
     if (!hasOwn || process.getuid?.() !== 0) return start();
-    return this.#inTurn(volumes, () => this.#check(found, mounts).then(start));
+    return this.#inTurn(volumes, async () => {
+      await this.#noteShared(found.Id, volumes);
+      await this.#check(found, mounts);
+      await start();
+    });
   }
 
   /** Calls `create` while no container with one of these volumes starts: Docker copies files of the image, also links, into an empty one. */
@@ -63,10 +74,10 @@ export class MountTargets {
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
-        const isGranted = !volume && !source.startsWith(`${this.#filesDirectory}/`);
+        const isGranted = !volume && !source.startsWith(`${this.#filesDirectory}/`) && !harmlessFiles.includes(source);
         return { target, isGranted, source, volume: volume || undefined };
       }),
-      ...Object.keys(host.Tmpfs ?? {}).map((target) => ({ target, isGranted: false })),
+      ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),
     ];
     const others = dockerFiles.filter((path) => !own.some(({ target }) => target === path));
     return [...own, ...others.map((target) => ({ target, isGranted: false }))];
@@ -93,18 +104,25 @@ export class MountTargets {
           const directory = mount ? mount.source : root;
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
-        replacerOf: async ({ volume }, path) => (volume === undefined ? undefined : this.#replacerOf(volume, path)),
+        isShared: ({ volume }) => volume !== undefined && existsSync(join(sharedDirectory, volume)),
       }),
     );
   }
 
-  async #replacerOf(volume: string, path: string): Promise<string | undefined> {
-    for (const { Id: id, Mounts: mounts } of await this.#docker.listContainers({ filters: { volume: [volume] } })) {
-      if (!mounts.some(({ Name: name, RW: isWritable }) => name === volume && isWritable)) continue;
-      const { Name: name, State: state } = await this.#docker.getContainer(id).inspect();
-      if (state.Running && !holdsEntry(await readFile(`/proc/${state.Pid}/mountinfo`, 'utf8'), volume, path)) return name.slice(1);
-    }
-    return undefined;
+  /**
+   * Two containers with a common volume can pass each other open directories of all their volumes, and from there to any third one. So a
+   * volume stays shared until the machine boots again.
+   */
+  async #noteShared(id: string, volumes: readonly string[]): Promise<void> {
+    if (volumes.length === 0) return;
+    const running = await this.#docker
+      .listContainers({ filters: { volume: [...volumes] } })
+      .catch((error: unknown) => Promise.reject(engineError(error, 'list the containers of a volume')));
+    const others = running.filter(({ Id }) => Id !== id);
+    if (others.length === 0) return;
+    await mkdir(sharedDirectory, { recursive: true, mode: 0o700 });
+    const theirs = others.flatMap(({ Mounts: mounts }) => mounts.flatMap(({ Name: name }) => name || []));
+    for (const name of new Set([...volumes, ...theirs])) await writeFile(join(sharedDirectory, name), '');
   }
 }
 

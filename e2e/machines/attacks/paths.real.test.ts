@@ -211,20 +211,17 @@ test('with an old runc, no mount goes into a volume while another container can 
   const others = { tmpfs: [{ path: '/var/run/app' }], volumes: [app, { source: 'shm', target: '/dev/shm' }] };
   const web = (name: string): Manifest =>
     scripted(name, 'grep -cE " /(run/app|app/modules|dev/shm) " /proc/mounts; echo end', { image, ...others });
-  await deployer.apply([
-    web('first'),
-    web('second'),
-    scripted('reader', 'echo reads; echo end', { volumes: [{ ...app, read_only: true }] }),
-  ]);
-  await printed('reader');
-  for (const service of ['first', 'second']) assert.equal(await printed(service), '3\n');
+  await deployer.apply([web('first')]);
+  assert.equal(await printed('first'), '3\n');
+  await deployer.apply([{ ...web('first'), replicas: 0 }]);
 
   const turn = 'rm -rf modules; ln -s /dev modules; usleep 20000; rm -rf modules; mkdir modules; usleep 20000';
   const swap = `cd /app; echo swaps; echo end; while :; do ${turn}; done`;
   await deployer.apply([scripted('swapper', swap, { volumes: [app] })]);
   await printed('swapper');
   await deployer.apply([web('third')]);
-  const { container_id: id } = await refusal('third', oldRunc('the mount at /app/modules is inside the volume at /app, where \\S+swapper'));
+  const shared = oldRunc('the mount at /app/modules is inside the shared volume at /app');
+  const { container_id: id } = await refusal('third', shared);
   assert.equal(await machine.must(`docker logs ${id} 2>&1`), '');
   // The control: without the agent, a volume ends up on /dev, and hides what runc has mounted there.
   const mounts = '-v app:/app -v raced:/app/modules';
@@ -232,6 +229,18 @@ test('with an old runc, no mount goes into a volume while another container can 
     machine.must(`docker run --rm --net none ${mounts} ${busyboxImage} test ! -e /dev/mqueue && echo hidden`),
   );
   await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
+
+  // `give` could have passed an open directory of its volume to `keep`, through a socket in `pipe`.
+  const [pipe, given] = [
+    { source: 'pipe', target: '/pipe' },
+    { source: 'given', target: '/app' },
+  ];
+  await deployer.apply([scripted('keep', 'echo end', { volumes: [pipe] }), scripted('give', 'echo end', { volumes: [pipe, given] })]);
+  for (const service of ['keep', 'give']) await printed(service);
+  await machine.must('photoncloud-ctl delete service give --force; systemctl restart photoncloud-agent');
+  await waitFor('give to be gone', async () => (await machine.must('docker ps -aq --filter volume=given')) === '');
+  await deployer.apply([scripted('later', '', { image, volumes: [given] })]);
+  await refusal('later', shared);
 });
 
 test('doctor warns about an old runc', async () => {

@@ -178,6 +178,19 @@ test('the error of a pull has the status of an answer, but not its text', async 
   assert.match((await cluster.first.run(`docker pull ${image}`)).stderr, new RegExp(secret));
 });
 
+test("a name that is a path in Docker's API reaches no loopback port", async () => {
+  const image = `../../127.0.0.1:${port}/private?a=b&`;
+  // photoncloud-ctl refuses this name, but the store takes it.
+  const client = new Client(deployer.endpoints[0] ?? '', deployer.identity);
+  const request = { key: Buffer.from(key(cluster, 'services/path')), value: Buffer.from(JSON.stringify(appOf('path', image))) };
+  await client.call('KV/Put', PutRequest, Done, request).finally(() => client.close());
+  await waitFor('the refusal', async () =>
+    (await instances(cluster, 'path')).some(({ reason }) => reason?.includes('is not the name of an image')),
+  );
+  assert.equal(await arrived(), '');
+  await deployer.ctl(['delete', 'service', 'path']);
+});
+
 test('a redirect that comes after the agent was killed reaches no loopback port, and the next agent removes the rules', async () => {
   const { first } = cluster;
   await deployer.apply([appOf('late', `${hostile}/late-0/app:1`)]);

@@ -114,7 +114,8 @@ function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service,
 const name = '[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*';
 const label = '[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?';
 const host = `(?:${label}(?:\\.${label})*|\\[[0-9a-fA-F:]+\\])(?::[0-9]+)?`;
-const imageReference = new RegExp(
+/** The names of images that Docker accepts; also their ids. */
+export const imageReference = new RegExp(
   `^(?:${host}/)?${name}(?:/${name})*(?::\\w[\\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,})?$`,
 );
 

@@ -80,10 +80,7 @@ function partsOf(access: string): [string, string] {
     case 'volume':
       return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
     case 'data':
-      return [
-        `the cluster's volume ${value}`,
-        'an app with access to the machine trusts all that it holds, so only granted services mount it',
-      ];
+      return [`the cluster's volume ${value}`, 'an app with access to the machine trusts it, and so every app that has used it before'];
     case 'name':
       return [`the name ${value}`, 'answers the calls of an app with access to the machine, in place of a host outside of the cluster'];
     case 'device':

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
-import { holdsEntry, targetProblem } from './mount-targets.ts';
+import { targetProblem } from './mount-targets.ts';
 
-/** A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: entries in the same way. */
+/** A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: targets. */
 function problemOf(targets: string[], links: Record<string, string> = {}, shared: string[] = []): Promise<string | undefined> {
   const mounts = targets.map((target) => ({ target: target.replace('!', ''), isGranted: target.startsWith('!') }));
   return targetProblem(mounts, {
     linkAt: (mount, path) => Promise.resolve(links[`${mount?.target ?? ''}:${path}`]),
-    replacerOf: ({ target }, path) => Promise.resolve(shared.includes(`${target}:${path}`) ? 'other' : undefined),
+    isShared: ({ target }) => shared.includes(target),
   });
 }
 
@@ -43,20 +43,10 @@ test('each way to /dev, /proc, /sys or over the whole container is refused', asy
   for (const [targets, links, expected] of cases) assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());
 });
 
-test('a target is refused if another container can replace a name on its way', async () => {
-  assert.match((await problemOf(['/a', '/a/b/c'], {}, ['/a:b'])) ?? '', /inside the volume at \/a, where other can/);
-  assert.equal(await problemOf(['/a', '/a/b/c'], {}, ['/a:d']), undefined);
-});
-
-test('a container holds only an entry at the top of the volume on which it has a mount now', () => {
-  const info = (outer: string, inner: string, parent = 7): string =>
-    `7 1 8:1 /docker/volumes/app/_data ${outer} rw - ext4 /dev/a rw\n8 ${parent} 0:9 / ${inner} rw - tmpfs tmpfs rw\n`;
-  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules'), 'app', 'modules'), true);
-  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules'), 'other', 'modules'), false);
-  assert.equal(holdsEntry(info('/srv/app', '/srv/app/old'), 'app', 'modules'), false);
-  assert.equal(holdsEntry(info('/srv/app', '/srv/app/modules', 1), 'app', 'modules'), false);
-  assert.equal(holdsEntry(info('/srv/app', '/srv/app/a/b'), 'app', 'a/b'), false);
-  assert.equal(holdsEntry(info('/x/x', '/x/x/modules'), 'app', 'modules'), false);
+test('a target is refused if its way leads through a shared volume', async () => {
+  assert.match((await problemOf(['/a', '/a/b/c'], {}, ['/a'])) ?? '', /inside the shared volume at \/a,/);
+  assert.match((await problemOf(['/a', '/x/y'], { ':x': '/a' }, ['/a'])) ?? '', /inside the shared volume at \/a,/);
+  assert.equal(await problemOf(['/a', '/a/b/c'], {}, ['/a/b/c']), undefined);
 });
 
 test('only versions of runc with the fixes count as current', () => {

@@ -16,8 +16,8 @@ export interface TargetMount {
 export interface ContainerFiles<Mount> {
   /** The text of a link; undefined for anything else. Without a mount: in the container's own files. */
   linkAt(mount: Mount | undefined, path: string): Promise<string | undefined>;
-  /** The name of a running container that can replace this entry. */
-  replacerOf(mount: Mount, path: string): Promise<string | undefined>;
+  /** Whether another container may be able to write to this mount. */
+  isShared(mount: Mount): boolean;
 }
 
 interface Placed<Mount> {
@@ -76,8 +76,8 @@ async function follow<Mount extends TargetMount>(
     const inside = path.slice((outer?.place.length ?? 0) + 1);
     // runc has mounted its own file systems over those of the image.
     const isEntry = inside !== '' && (outer !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));
-    const replacer = isEntry && outer ? await files.replacerOf(outer.mount, inside) : undefined;
-    if (replacer !== undefined) return `is inside the volume at ${outer?.mount.target}, where ${replacer} can replace it with a link`;
+    if (isEntry && outer && files.isShared(outer.mount))
+      return `is inside the shared volume at ${outer.mount.target}, where another container can replace it with a link`;
     const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;
     way.push(path);
     if (link === undefined) place = path;
@@ -88,20 +88,4 @@ async function follow<Mount extends TargetMount>(
     }
   }
   return place !== '/' && isAllowed(place) ? { mount, place, way } : `leads into ${place}`;
-}
-
-/**
- * Whether a container has a mount on this entry at the top of a named volume; the kernel then lets it neither rename nor delete the entry.
- * `mountinfo`: the text of /proc/PID/mountinfo of its process.
- */
-export function holdsEntry(mountinfo: string, volume: string, name: string): boolean {
-  const mounts = mountinfo.split('\n').map((line) => line.split(' '));
-  return mounts.some(([id, , , root, point = '']) => {
-    if (!root?.endsWith(`/${volume}/_data`) || name.includes('/')) return false;
-    // With a repeated name, a rename between two lines could make a deeper mount look like this one.
-    const names = point.split('/');
-    if (names.indexOf(names.at(-1) ?? '') !== names.length - 1) return false;
-    // The kernel escapes some characters with a backslash, so such a name could match another one.
-    return !name.includes('\\') && mounts.some(([, parent, , , below]) => parent === id && below === `${point}/${name}`);
-  });
 }

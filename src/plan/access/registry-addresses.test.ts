@@ -36,10 +36,9 @@ test("a registry leads to a local address only at the port that it names, on loo
     assert.equal(mayConnect(localPortsOf(registry, 'Node-1'), ip, port), expected, `${registry} to ${ip} ${port}`);
 });
 
-test('Docker may still pull while it has a connection to another machine, to a DNS server or to its proxy', () => {
-  const proxy = [{ address: '127.0.0.1', port: 3128 }];
+test('Docker may still pull while it has any connection, also a local one', () => {
   const pulls = (peer: string, program = 'dockerd'): boolean =>
-    mayStillPull(`tcp ESTAB 0      0      10.0.0.1:41234   ${peer} users:(("${program}",pid=7,fd=21))\n`, proxy);
-  for (const peer of ['10.0.0.2:443', '[2001:db8::1]:443', '127.0.0.53:53', '127.0.0.1:3128']) assert.ok(pulls(peer), peer);
-  assert.deepEqual([pulls('127.0.0.1:24224'), pulls('172.17.0.2:80', 'docker-proxy'), mayStillPull('', proxy)], [false, false, false]);
+    mayStillPull(`tcp ESTAB 0      0      10.0.0.1:41234   ${peer} users:(("${program}",pid=7,fd=21))\n`);
+  for (const peer of ['10.0.0.2:443', '[2001:db8::1]:443', '127.0.0.53:53', '127.0.1.1:7400']) assert.ok(pulls(peer), peer);
+  assert.deepEqual([pulls('172.17.0.2:80', 'docker-proxy'), mayStillPull('')], [false, false]);
 });

@@ -1,6 +1,6 @@
 // The rules that keep Docker from local addresses while it pulls. Pure.
 // Guarantees: they refuse only new TCP connections of Docker's own cgroup, so containers and open connections continue.
-import { type LocalPort, mayConnect } from '#plan/access/registry-addresses.ts';
+import type { LocalPort } from '#plan/access/registry-addresses.ts';
 import { tablePrefix } from './packet-filter.ts';
 
 /** Below the root of the hierarchy. */
@@ -39,10 +39,7 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
   ].join('\n');
 }
 
-/** Whether Docker has a connection that may belong to a pull, a lookup included. `sockets`: the output of `ss -Htunp`. */
-export function mayStillPull(sockets: string, open: readonly LocalPort[]): boolean {
-  return sockets.split('\n').some((line) => {
-    const [, address, port] = /\s\[?([^\s[\]]+)\]?:(\d+)\s+users:.*\("dockerd",/.exec(line) ?? [];
-    return address !== undefined && (Number(port) === dnsPort || mayConnect(open, address, Number(port)));
-  });
+/** Whether Docker has a connection, which may belong to a pull: a deployer's registry can be local too. `sockets`: the output of `ss -Htunp`. */
+export function mayStillPull(sockets: string): boolean {
+  return sockets.includes('("dockerd",');
 }

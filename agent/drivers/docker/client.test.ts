@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -75,4 +75,19 @@ test('a request to attach has no body, so that HAProxy passes it on', async (t) 
   socket.end('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
   (await attached).end();
   assert.deepEqual([headers['content-length'], headers['transfer-encoding'], body.length], ['0', undefined, 0]);
+});
+
+test('a client follows no redirect of the engine', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'photoncloud-client-'));
+  const socketPath = join(directory, 'docker.sock');
+  const target = createServer((_, answer) => answer.end('{}')).listen(0, '127.0.0.1');
+  await once(target, 'listening');
+  const location = `http://127.0.0.1:${(target.address() as AddressInfo).port}/`;
+  const engine = createServer((_, answer) => answer.writeHead(301, { location }).end()).listen(socketPath);
+  t.after(() => {
+    for (const server of [engine, target]) server.close().closeAllConnections();
+    rmSync(directory, { recursive: true, force: true });
+  });
+  await once(engine, 'listening');
+  await assert.rejects(dockerClient({ socketPath }).getImage('any').inspect(), /redirects/);
 });

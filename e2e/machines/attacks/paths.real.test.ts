@@ -235,7 +235,10 @@ test('with an old runc, no mount goes into a volume while another container can 
     { source: 'pipe', target: '/pipe' },
     { source: 'given', target: '/app' },
   ];
-  await deployer.apply([scripted('keep', 'echo end', { volumes: [pipe] }), scripted('give', 'echo end', { volumes: [pipe, given] })]);
+  await deployer.apply([
+    scripted('keep', 'echo runs; echo end', { volumes: [pipe] }),
+    scripted('give', 'echo runs; echo end', { volumes: [pipe, given] }),
+  ]);
   for (const service of ['keep', 'give']) await printed(service);
   await machine.must('photoncloud-ctl delete service give --force; systemctl restart photoncloud-agent');
   await waitFor('give to be gone', async () => (await machine.must('docker ps -aq --filter volume=given')) === '');

@@ -2,7 +2,7 @@
 // Guarantees: they decide by both ends of a connection, so that such a program keeps its own clients. A listener with a full queue answers
 // without its user, and is then refused.
 
-/** Bits of the connection mark: only the app may accept it; only the sidecar; any program but the sidecar. */
+/** Bits of the connection mark: only the app may accept it; only the sidecar or root; any program but the sidecar. */
 const marks = { forApp: '0x04000000', forSidecar: '0x08000000', notForSidecar: '0x10000000' };
 const opens = 'tcp flags & (syn | ack) == syn';
 const accepts = 'tcp flags & (syn | ack) == syn | ack';
@@ -25,9 +25,13 @@ export function chosenPortRules(sidecarUid: number, trusted: string): string[] {
     ...to('upstream_ports').map((port) => `${opens} ${port} meta skuid . tcp dport @upstream_users ${mark(marks.forSidecar)} accept`),
     ...strangerRules.map((rule) => `meta skuid != @${trusted} ${rule}`),
     `${accepts} ${has(marks.forApp)} drop`,
+    // A socket keeps its user: a sidecar may have got it from a previous one that ran as root.
+    ...['ip saddr . tcp sport @opened_ports', 'ip6 saddr . tcp sport @opened_ports6'].map(
+      (port) => `${accepts} ${has(marks.notForSidecar)} ${port} meta skuid @${trusted} drop`,
+    ),
     `${accepts} ${has(marks.notForSidecar)} meta skuid != ${sidecarUid} accept`,
     `${accepts} ${has(marks.notForSidecar)} drop`,
-    `${accepts} ${has(marks.forSidecar)} meta skuid ${sidecarUid} accept`,
+    `${accepts} ${has(marks.forSidecar)} meta skuid @${trusted} accept`,
     `${accepts} ${has(marks.forSidecar)} drop`,
   ];
 }

@@ -350,7 +350,9 @@ function upstreamPortsOf(snapshot: NodeSnapshot, assignment: Assignment): Upstre
   const binds = new Set(assignment.mesh.upstreams?.map(({ bind }) => bind));
   // No packet has a wildcard as its address.
   const ports = sidecarPortsOf(snapshot, assignment).filter(({ address, port }) => binds.has(port) && !['0.0.0.0', '::'].includes(address));
-  return ports.map((port) => ({ ...port, ...(uid !== undefined && { uid }) }));
+  const [file = '', served] = [snapshot.mesh.files.get(assignment.service), snapshot.mesh.served.get(assignment.service)];
+  const isOpen = (address: string): boolean => served !== undefined && file.includes(`"${address}"`) && !served.taken.includes(address);
+  return ports.map((port) => ({ ...port, ...(uid !== undefined && { uid }), isOpen: isOpen(addressOf(port)) }));
 }
 
 /** The other ports of its sidecar: no other program may use these. */

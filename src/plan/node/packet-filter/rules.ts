@@ -40,9 +40,11 @@ export interface FixedPort extends SidecarPort {
   uid: number;
 }
 
-/** A port of a process's `upstreams`. There, only its user reaches the sidecar, and reaches nothing else. */
+/** A port of a process's `upstreams`. There, only its user reaches the sidecar, and reaches no other user but root. */
 export interface UpstreamPort extends SidecarPort {
   uid?: number;
+  /** Whether the sidecar reports that it listens there. */
+  isOpen?: boolean;
 }
 
 /** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
@@ -200,6 +202,7 @@ function setsOf(facts: FilterFacts): string[] {
   const { agentUid, bridges, privatePorts, sidecarUid = agentUid } = facts;
   const [four, six] = byFamily(privatePorts);
   const [sidecars, sidecars6] = byFamily(facts.sidecarPorts);
+  const [opened, opened6] = byFamily((facts.upstreamPorts ?? []).filter(({ isOpen }) => isOpen));
   const apps = privatePorts.filter(({ address, isApp }) => isApp || address === '0.0.0.0' || address === '::');
   const [owned, owned6] = byFamily(apps.filter(({ uid }) => uid !== undefined));
   const owners = (ports: readonly PrivatePort[]): string[] =>
@@ -227,6 +230,8 @@ function setsOf(facts: FilterFacts): string[] {
     ...portSets('fixed', facts.fixedPorts),
     ...portSets('called', facts.calledPorts),
     ...portSets('upstream', facts.upstreamPorts),
+    set('opened_ports', 'ipv4_addr . inet_service', opened.map(at)),
+    set('opened_ports6', 'ipv6_addr . inet_service', opened6.map(at)),
     set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
     set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
     ...(facts.extraPorts.length === 0 ? [] : [extraPortsMap(facts.extraPorts)]),

@@ -307,7 +307,7 @@ async function startProgram(port: number, user = 'root'): Promise<void> {
     until ss -Hltn sport = ${port} | grep -q .; do sleep 0.1; done`);
 }
 
-/** The answer at a port on loopback; empty if the kernel gives up after its second attempt. */
+/** The answer at a port on loopback; empty if the kernel stops after its second attempt. */
 function answerAt(port: number): string {
   const script = `socket(S, AF_INET, SOCK_STREAM, 0); setsockopt(S, 6, 7, 1); connect(S, sockaddr_in(${port}, INADDR_LOOPBACK)) or exit;
     syswrite(S, "GET / HTTP/1.0\\r\\n\\r\\n"); @lines = <S>; print $lines[-1]`;
@@ -362,8 +362,8 @@ test('the sidecar publishes no program that takes the port of a crashed process'
   const call = `curl -fs -d 'echo app' http://${await meshAddressOf('crashes')}/`;
   await waitFor('the app', async () => (await cluster.first.run(call)).stdout === 'app\n');
   // The agent can't react: the rules must be there already.
-  await cluster.first.must('systemctl kill --kill-whom main --signal STOP photoncloud-agent');
-  t.after(() => cluster.first.must('systemctl kill --kill-whom main --signal CONT photoncloud-agent'));
+  await cluster.first.must('systemctl kill --kill-who=main --signal STOP photoncloud-agent');
+  t.after(() => cluster.first.must('systemctl kill --kill-who=main --signal CONT photoncloud-agent'));
   await cluster.first.must(`kill -9 $(ss -Hltnp sport = 7305 | grep -oP 'pid=\\K\\d+')
     while ss -Hltn sport = 7305 | grep -q .; do sleep 0.1; done`);
   await startProgram(7305);

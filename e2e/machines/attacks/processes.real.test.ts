@@ -383,6 +383,32 @@ test('the upstream of a process silences no program at its port, and serves no o
   assert.deepEqual([await cluster.first.must(connects), await cluster.first.must(connects, { user: 'helper' })], ['yes', 'no']);
 });
 
+test('a confined process reaches no other listener at a port that it names as its own', async () => {
+  const listener = await cluster.first.must(`ss -Hltn src 127.0.0.1 and sport = 7304`);
+  assert.notEqual(listener, '', 'another confined process listens there');
+  await deployer.apply([appOf('spy', {}, { mesh_mode: 'none', extra_ports: [{ port: 81, host_port: 7304 }] })]);
+  const call = "curl -fs -d 'echo reached' http://127.0.0.1:7304/; echo done";
+  assert.deepEqual([await inApp('spy', call), await inApp('free-port', call)], ['done\n', 'reached\ndone\n']);
+});
+
+test("the upstream of a granted container on the machine's network silences no program at its port", async () => {
+  await startProgram(7308, 'nobody');
+  const service = { name: 'on-host', run: { image: busyboxImage, command: ['sleep', '600'], network: 'host', stop_timeout_s: 0 } };
+  await cluster.admin.apply([service], '--allow-host-access', '--wait');
+  await deployer.apply([
+    {
+      ...service,
+      upstreams: [
+        { service: 'neighbour', bind: 7308 },
+        { service: 'confined', bind: 7309 },
+      ],
+    },
+  ]);
+  await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7309'));
+  await waitFor('the program to answer', async () => (await cluster.first.must(answerAt(7308), { user: 'helper' })) === 'machine');
+  await cluster.admin.ctl(['delete', 'service', 'on-host']);
+});
+
 test("no app gets a port of the cluster's programs, also where these do not listen", async () => {
   // The store listens only at the machine's address, so its port on loopback is as free as during a restart.
   assert.equal((await cluster.first.run('curl -s http://127.0.0.1:2379/')).code, 7);

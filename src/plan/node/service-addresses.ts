@@ -67,12 +67,11 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
   return address === undefined || port === undefined ? undefined : hostPort(address, port);
 }
 
-/** A port that the service has chosen on the machine, although a program of the cluster needs it. On the machine's network, a grant covers it. */
+/** A port that the service has chosen on the machine, although a program of the cluster needs it. */
 export function ownPortOf({ ownPorts = [] }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
-  if (assignment.run?.network === 'host') return undefined;
+  // On the machine's network, a grant covers the app's own ports.
+  const isPublished = assignment.managed && assignment.run?.network !== 'host';
   // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
   const { upstreams = [] } = assignment.mesh;
-  return [...(assignment.managed ? hostPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) =>
-    ownPorts.includes(port),
-  );
+  return [...(isPublished ? hostPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) => ownPorts.includes(port));
 }

@@ -154,7 +154,9 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   const instance: ServiceInstance = { ...(view?.record ?? instanceOf(step, task, use, ports)), desired: 'draining', ...reason };
   // A deployer can write a run that names any task. To end it, its agent needs no access to the machine.
   const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
-  const assignment: Assignment = { ...assignmentOf(use, { ...from, spec }, instance), desired: 'draining' };
+  // Its sidecar would open the ports of `upstreams` for an app that may never have run.
+  const { upstreams: _upstreams, ...ending } = service;
+  const assignment: Assignment = { ...assignmentOf(use, { ...from, service: ending, spec }, instance), desired: 'draining' };
   const record = withLocalPorts(instance, assignment);
   const { instance_id: id } = instance;
   if (!view) step.writes.push({ key: context.key('instance', service.name, id), record, expect: 0 });

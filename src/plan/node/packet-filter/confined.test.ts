@@ -106,3 +106,13 @@ test('a process with a port of the cluster does not start, and the other process
     ['port_taken', false],
   ]);
 });
+
+test('a task with the id of an instance of another service does not get its user', () => {
+  const own = unit('tool-0', { uid: 66_001 });
+  const engines = { docker: undefined, process: { known: true as const, value: [{ ...own, labels: { ...own.labels, service: 'tool' } }] } };
+  const snapshot = node({}, { assignments: [tool, { ...tool, service: 'backup', desired: 'draining' }], engines });
+  const other = confinedCgroupOf(tableOf(clusterId, nodeId), 'backup');
+  const cgroups = { known: true as const, value: new Map([cgroup, other].map((path) => [path, { path, id: '1' }])) };
+  const rules = rulesIn({ ...snapshot, packetFilter: { ...snapshot.packetFilter, cgroups } }) ?? '';
+  assert.deepEqual([rules.includes(cgroup), rules.includes(other)], [true, false]);
+});

@@ -10,6 +10,7 @@ import { isConfined } from '#plan/node/process-users.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
+import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
 
 /** The first line of the script. */
 export const confinedHeading = '# confined processes\n';
@@ -42,7 +43,10 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
   const units = driversThat(({ usesMachineUsers }) => usesMachineUsers).flatMap((driver) => knownUnits(snapshot, driver));
   // A unit keeps its user, also if the agent has lost its state and chooses another one.
   const uidsOf = ({ instance_id: id, service }: Assignment): number[] =>
-    [users.get(processUsers?.get(service) ?? ''), units.find(({ labels }) => labels.instance === id)?.uid].filter(isChosen);
+    [
+      users.get(processUsers?.get(service) ?? ''),
+      units.find(({ labels }) => labels.instance === id && labels.service === service)?.uid,
+    ].filter(isChosen);
   const confined = [...assignments, ...leaving].filter((one) => isConfined(snapshot, one));
   // The units include those whose records are invalid or unknown.
   const owners = [
@@ -55,7 +59,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
     const appPorts = confined.flatMap((one) => (one.service === service ? appPortsOf(one) : [])).filter((port) => !ownPorts.includes(port));
     return cgroup ? [{ cgroup, appPorts, uids: owners.flatMap((one) => (one.service === service ? [one.uid] : [])) }] : [];
   });
-  const ports = confined.flatMap((one) => uidsOf(one).flatMap((uid) => portsOf(one).map((port) => `${uid} . ${port}`)));
+  const ports = confined.flatMap((one) => sidecarCallsOf(snapshot, one, uidsOf(one)));
   const accepts = `ct mark & ${confinedMark} != 0 tcp flags & (syn | ack) == syn | ack`;
   const output = [
     // A service chooses some of its ports, and another program may listen there.
@@ -73,7 +77,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
   return `${confinedHeading}${lines.join('\n')}\n`;
 }
 
-/** For the packets of confined processes. `ports`: elements `uid . port` that they may connect to. */
+/** For the packets of confined processes. `ports`: conditions for their connections to sidecars. */
 function sendRules({ range, view }: PacketFilterSnapshot, services: readonly ConfinedService[], ports: readonly string[]): string[] {
   const { otherBridges = [] } = view.known ? view.value : {};
   const exceptOthers = otherBridges.length === 0 ? '' : ` oifname != ${setOf(otherBridges.map((name) => `"${name}"`))}`;
@@ -93,7 +97,7 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     `ct status dnat ct original ip daddr ${range} accept`,
     // A port that Docker publishes: its packets never reach the input chain.
     'ct status dnat reject',
-    ...(ports.length === 0 ? [] : [`meta skuid . tcp dport ${setOf(ports)} ${remember} accept`]),
+    ...[...new Set(ports)].sort().map((port) => `${port} ${remember} accept`),
     // Only the input chain knows the receiver.
     ...services.flatMap(({ uids }, at) => {
       const forOwn = `meta skuid ${setOf(uids)} meta mark set meta mark & 0xff000000 | ${ownMark + at} accept`;
@@ -131,9 +135,19 @@ function appPortsOf({ app, extra_ports: extra = [] }: Assignment): number[] {
   return [...(app ? [app.port] : []), ...extra.map(({ app_port: port }) => port)];
 }
 
-function portsOf(assignment: Assignment): number[] {
-  const { control, upstreams = [] } = assignment.mesh;
-  return [...appPortsOf(assignment), ...(control === undefined ? [] : [control]), ...upstreams.map(({ bind }) => bind)];
+/** Only at the sidecar's address, and not where it has found another listener: that may have the same user. */
+function sidecarCallsOf(snapshot: NodeSnapshot, assignment: Assignment, uids: readonly number[]): string[] {
+  const { mesh, service } = assignment;
+  const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
+  if (address === undefined || uids.length === 0) return [];
+  const taken = snapshot.mesh.served.get(service)?.taken ?? [];
+  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => !snapshot.ownPorts?.includes(port));
+  const ports = [...(mesh.control === undefined ? [] : [mesh.control]), ...binds].filter(
+    (port) => !taken.includes(hostPort(address, port)),
+  );
+  // A listener at a wildcard has its port at every address.
+  const to = ['0.0.0.0', '::'].includes(address) ? '' : ` ${address.includes(':') ? 'ip6' : 'ip'} daddr ${address}`;
+  return ports.length === 0 ? [] : [`meta skuid ${setOf(uids)}${to} tcp dport ${setOf(ports)}`];
 }
 
 function setOf(elements: readonly (string | number)[]): string {

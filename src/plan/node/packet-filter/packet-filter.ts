@@ -335,12 +335,15 @@ function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid
 }
 
 /** The ports of `closedSidecarPortsIn` for the last rules at which a sidecar may still listen. */
-function closingPortsOf({ mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[][] {
+function closingPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[][] {
+  const { mesh } = snapshot;
   const lists = closedSidecarPortsIn((view.known && view.value.written?.rules) || '');
   if (lists.flat().length === 0) return [];
   const isBehind = [...mesh.served].some(([service, { configDigest }]) => configDigest !== sha256Hex(mesh.files.get(service) ?? ''));
   const files = [...mesh.files.values()].join();
-  return lists.map((ports) => ports.filter((port) => isBehind || files.includes(`"${addressOf(port)}"`)));
+  const foreign = new Set(withSidecar(snapshot).flatMap((one) => foreignBindsOf(snapshot, one).map(addressOf)));
+  const mayListen = (address: string): boolean => !foreign.has(address) && (isBehind || files.includes(`"${address}"`));
+  return lists.map((ports) => ports.filter((port) => mayListen(addressOf(port))));
 }
 
 /** The ports of a process's `upstreams`. A deployer chooses them, so a program of the machine may already listen there. */
@@ -357,8 +360,17 @@ function upstreamPortsOf(snapshot: NodeSnapshot, assignment: Assignment): Upstre
 
 /** The other ports of its sidecar: no other program may use these. */
 function exclusivePortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
-  const upstreams = upstreamPortsOf(snapshot, assignment);
+  const upstreams = [...upstreamPortsOf(snapshot, assignment), ...foreignBindsOf(snapshot, assignment)];
   return sidecarPortsOf(snapshot, assignment).filter(({ port }) => !upstreams.some((one) => one.port === port));
+}
+
+/** The `upstreams` of a container at which a program of the machine may listen: the container has no bridge, or the port is taken. */
+function foreignBindsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
+  const { mesh, run, service } = assignment;
+  const taken = run?.network === 'host' ? snapshot.mesh.served.get(service)?.taken : undefined;
+  const lacksBridge = appAbilitiesOf(assignment)?.hasOwnNetwork === true && networkOf(snapshot, service) === undefined;
+  const binds = new Set(mesh.upstreams?.map(({ bind }) => bind));
+  return sidecarPortsOf(snapshot, assignment).filter((one) => binds.has(one.port) && (lacksBridge || taken?.includes(addressOf(one))));
 }
 
 /** The control port of a service, and those of its `upstreams`. */

@@ -212,7 +212,8 @@ test('a service that names a port of the machine as its own does not reach the p
     const { stdout } = await cluster.admin.ctl(['logs', 'claims']);
     return /result: (.*)/.exec(stdout)?.[1] ?? assert.fail(stdout + JSON.stringify(await instances(cluster, 'claims')));
   });
-  assert.equal(result, 'Connection timed out');
+  // It is refused once the sidecar has reported that the port is taken; before, the answer is dropped.
+  assert.match(result, /^Connection (refused|timed out)$/);
 });
 
 /** Listens at a port with TCP and UDP in both families, and writes what arrives to a file. Returns when it listens. */

@@ -374,3 +374,18 @@ test('a stack is granted as a whole: with its jobs, and without the services tha
   assert.match((await deploy(services, allow)).join(), /^2,.*service\/shop-old uses data:shop_data/s);
   assert.match((await deploy(services, allow, '--prune')).join(), /^0,.*grant\/shop-init created.*grant\/shop-web created/s);
 });
+
+test('two operators grant unrelated services at the same time', async () => {
+  for (let lead = 0; lead < 40; lead++) {
+    const context = await cluster();
+    const other = { ...context, printed: { out: '', err: '' } };
+    const first = apply(context, [trusting], allow);
+    for (let step = 0; step < lead * 5; step++) await Promise.resolve();
+    const codes = await Promise.all([first, apply(other, [{ ...web, name: 'other' }], allow)]);
+    assert.deepEqual(
+      codes.map(([code]) => code),
+      [0, 0],
+      context.printed.err,
+    );
+  }
+});

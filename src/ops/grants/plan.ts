@@ -74,7 +74,7 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
   if (hasGrants && plan.mayGrant)
-    await checkOthers(context, records, [
+    await checkOthers(records, [
       ...subjects.flatMap((one) => (one.kind === 'service' && serviceOf(one)) || []),
       ...(options.deleted ?? []),
     ]);
@@ -82,8 +82,9 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
 }
 
 /** The instances of another service would stop if a grant reserved what it uses. A deployer may have written it, so it is never granted along. */
-async function checkOthers(context: OpContext, records: GrantRecords, own: readonly string[]): Promise<void> {
-  const stored = await new GrantRecords(context).valid('grant');
+async function checkOthers(records: GrantRecords, own: readonly string[]): Promise<void> {
+  // The same listing as for `after`: another operator may write a grant between two.
+  const stored = (await records.stored('grant')).flatMap((found) => (entryOf(found)?.record as Grant | undefined) ?? []);
   const before = { grants: stored, reserved: reservedBy(stored) };
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;

@@ -238,17 +238,17 @@ const sendAll = (name: string, port: number, from = 0): string =>
 
 const allOf = (name: string): string[] => ['tcp4', 'tcp6', 'udp4', 'udp6'].map((kind) => `${name} ${kind}`);
 
-/** All that `listenAt` has got, once the packets of the last sender are there. */
-const gotUntil = (service: string, port: number, last: string): Promise<string[]> =>
-  waitFor(`the packets of ${last}`, async () => {
+/** All that `listenAt` has got, once the last packets are there. */
+const gotUntil = (service: string, port: number, last: readonly string[]): Promise<string[]> =>
+  waitFor(last.join(', '), async () => {
     const lines = (await inApp(service, `grep -v '^up$' /tmp/got-${port} | sort`)).trim().split('\n');
-    return allOf(last).every((line) => lines.includes(line)) && lines;
+    return last.every((line) => lines.includes(line)) && lines;
   });
 
 test('a confined process that listens in place of a stopped program gets data only from its own service', async () => {
   await inApp('shadow', listenAt(7101));
   assert.equal(await cluster.first.must(sendAll('root', 7101, 8101)), '');
-  assert.deepEqual(await gotUntil('shadow', 7101, 'root'), allOf('root'), 'without confinement, all arrive');
+  assert.deepEqual(await gotUntil('shadow', 7101, allOf('root')), allOf('root'), 'without confinement, all arrive');
   await inApp('confined', listenAt(7102));
   const refused = 'ECONNREFUSED\nECONNREFUSED\n';
   assert.equal(await cluster.first.must(sendAll('root', 7102)), refused);
@@ -256,7 +256,8 @@ test('a confined process that listens in place of a stopped program gets data on
   assert.equal(await inApp('neighbour', sendAll('neighbour', 7102)), refused);
   assert.equal(await besideApp('confined', sendAll('shell', 7102)), '');
   assert.equal(await inApp('confined', sendAll('own', 7102)), '');
-  assert.deepEqual(await gotUntil('confined', 7102, 'own'), [...allOf('own'), ...allOf('shell')]);
+  const own = ['own tcp4', 'own tcp6', 'shell tcp4', 'shell tcp6'];
+  assert.deepEqual(await gotUntil('confined', 7102, own), own);
 });
 
 test('a confined process opens no vsock, also not by io_uring or socketcall', async (t) => {
@@ -408,6 +409,16 @@ test("the upstream of a granted container on the machine's network silences no p
   await waitFor('the sidecar to open the free port', () => cluster.first.must('ss -Hltn sport = 7309'));
   await waitFor('the program to answer', async () => (await cluster.first.must(answerAt(7308), { user: 'helper' })) === 'machine');
   await cluster.admin.ctl(['delete', 'service', 'on-host']);
+});
+
+test('a job without ports silences no program at its host_port', async () => {
+  await startProgram(7310, 'nobody');
+  await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);
+  assert.equal((await deployer.ctl(['job', 'run', 'portless', '--detach'])).code, 0);
+  await readyInstances(cluster, 'portless', 1);
+  // The rules for this later app come after those for the job.
+  await deployer.apply([appOf('after-job')], '--wait');
+  for (const user of ['root', 'helper']) assert.equal(await cluster.first.must(answerAt(7310), { user }), 'machine');
 });
 
 test("no app gets a port of the cluster's programs, also where these do not listen", async () => {

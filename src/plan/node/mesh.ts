@@ -90,11 +90,14 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
   ];
 }
 
+/** Each port once, also during a change: the sidecar would refuse the whole file. */
 function upstreamTables(list: readonly MeshWork[], address: string): object[] {
   const binds = new Map<string, number>();
   for (const { work } of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
+  const controls = list.map(({ work }) => work.assignment.mesh.control);
   return [...binds]
     .sort(([a], [b]) => (a < b ? -1 : 1))
+    .filter(([, port], at, all) => !controls.includes(port) && all.findIndex(([, other]) => other === port) === at)
     .map(([called, port]) => ({ ...parseCalledName(called), bind: hostPort(address, port) }));
 }
 

@@ -6,6 +6,7 @@ import type { LocalInstance } from '#plan/node/local-instances.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import { runKey } from './health.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/node/snapshot.ts';
+import { listens } from '#plan/node/job.ts';
 
 export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };
 
@@ -19,7 +20,8 @@ export function hookStep(
 ): HookStep {
   const { pre_stop: hook } = work.assignment;
   const app = appEndpoint(work);
-  if (!hook || !app || unit.state !== 'running') return { action: 'nothing' };
+  // An app without ports has a port number too, at which another program may listen.
+  if (!hook || !app || !listens(work.assignment) || unit.state !== 'running') return { action: 'nothing' };
   const call = hooks.get(work.name);
   const run = runKey(unit);
   if (call?.unit === run) return { action: call.over ? 'nothing' : 'wait' };

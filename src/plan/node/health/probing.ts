@@ -42,8 +42,8 @@ export function probeTargetOf(work: ProbedApp, { type, path, timeout_s }: Resolv
   const app = appEndpoint(work);
   const container = work.unit.known ? work.unit.value : undefined;
   // The image has no check of its own.
-  const probe = type === 'image' && container && !container.health && listens(work.assignment) ? 'tcp' : type;
-  if (!app || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
+  const probe = type === 'image' && container && !container.health ? 'tcp' : type;
+  if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image') return undefined;
   const pid = driverOf(work.assignment) && container?.pid;
   return { type: probe, ...app, path, timeoutMs: timeout_s * 1000, ...(pid !== undefined && { pid }) };
 }

@@ -1,7 +1,10 @@
 // e2e/machines/attacks/processes.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Run } from '#model/generated.ts';
+import { healthOf } from '#model/defaults.ts';
+import { hookStep } from '#plan/node/health/pre-stop.ts';
+import { probeTargetOf } from '#plan/node/health/probing.ts';
+import type { Assignment, Run } from '#model/generated.ts';
 import { planNode } from '#plan/node/node.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/node/testing/fixtures.ts';
@@ -115,4 +118,38 @@ test('a task with the id of an instance of another service does not get its user
   const cgroups = { known: true as const, value: new Map([cgroup, other].map((path) => [path, { path, id: '1' }])) };
   const rules = rulesIn({ ...snapshot, packetFilter: { ...snapshot.packetFilter, cgroups } }) ?? '';
   assert.deepEqual([rules.includes(cgroup), rules.includes(other)], [true, false]);
+});
+
+test("a process calls the port of an upstream only if that is in its sidecar's file", () => {
+  const upstreams = [7001, 7002].map((bind) => ({ service: 'db', bind }));
+  const snapshot = node(
+    {},
+    { assignments: [{ ...tool, mesh: { ...assignment('tool-0').mesh, mode: 'agent', control: 7000, upstreams } }] },
+  );
+  const mesh = { ...snapshot.mesh, files: new Map([['tool', 'bind = "127.0.0.11:7001"']]) };
+  assert.match(rulesIn({ ...snapshot, mesh }) ?? '', /meta skuid \{ 66001 \} ip daddr 127.0.0.11 tcp dport \{ 7000, 7001 \} /);
+});
+
+test('the agent sends neither a probe nor a hook to the port number of an app without ports', () => {
+  const running = unit('tool-0');
+  const calls = (one: Assignment): unknown[] => {
+    const work = {
+      name: 'tool/tool-0',
+      assignment: { ...one, pre_stop: { path: '/stop' } },
+      unit: { known: true as const, value: running },
+      memory: {},
+    };
+    return [
+      hookStep({ hooks: new Map() }, work, running).action,
+      probeTargetOf(work, healthOf({ protocol: 'http', health: { type: 'http' } }))?.type,
+    ];
+  };
+  const { protocol: _protocol, ...portless } = tool;
+  assert.deepEqual(
+    [calls(tool), calls(portless)],
+    [
+      ['call', 'http'],
+      ['nothing', undefined],
+    ],
+  );
 });

@@ -1,6 +1,6 @@
 // Writes the rules for confined processes, which share the machine's network. Pure.
 // Guarantees: on this machine they reach only DNS, virtual addresses, their own service and the ports that their sidecar opens for them.
-// They get connections only at their own ports and from their own service, and datagrams only from it or as answers. The rules depend on
+// They get connections only at their own ports and from their own service, and datagrams only as answers. The rules depend on
 // neither the store nor a container engine, and the script changes only their chains.
 import type { Assignment } from '#model/generated.ts';
 import { sha256Hex } from '#model/digest.ts';
@@ -11,6 +11,7 @@ import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
+import { listens } from '#plan/node/job.ts';
 
 /** The first line of the script. */
 export const confinedHeading = '# confined processes\n';
@@ -98,11 +99,10 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     // A port that Docker publishes: its packets never reach the input chain.
     'ct status dnat reject',
     ...[...new Set(ports)].sort().map((port) => `${port} ${remember} accept`),
-    // Only the input chain knows the receiver.
-    ...services.flatMap(({ uids }, at) => {
-      const forOwn = `meta skuid ${setOf(uids)} meta mark set meta mark & 0xff000000 | ${ownMark + at} accept`;
-      return [`${opens} ${remember} ${forOwn}`, `meta l4proto udp ${forOwn}`];
-    }),
+    // Only the input chain knows the receiver. Not for UDP: if that socket closes meanwhile, a program at the same port gets the datagram.
+    ...services.map(
+      ({ uids }, at) => `${opens} ${remember} meta skuid ${setOf(uids)} meta mark set meta mark & 0xff000000 | ${ownMark + at} accept`,
+    ),
     `tcp flags & syn == 0 ct mark & ${confinedMark} != 0 accept`,
     'meta l4proto tcp reject with tcp reset',
     'reject',
@@ -131,8 +131,9 @@ function receiveRules(services: readonly ConfinedService[]): string[] {
   ];
 }
 
-function appPortsOf({ app, extra_ports: extra = [] }: Assignment): number[] {
-  return [...(app ? [app.port] : []), ...extra.map(({ app_port: port }) => port)];
+function appPortsOf(assignment: Assignment): number[] {
+  const { app, extra_ports: extra = [] } = assignment;
+  return [...(app && listens(assignment) ? [app.port] : []), ...extra.map(({ app_port: port }) => port)];
 }
 
 /** Only at the sidecar's address, and not where it has found another listener: that may have the same user. */
@@ -141,7 +142,9 @@ function sidecarCallsOf(snapshot: NodeSnapshot, assignment: Assignment, uids: re
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
   if (address === undefined || uids.length === 0) return [];
   const taken = snapshot.mesh.served.get(service)?.taken ?? [];
-  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => !snapshot.ownPorts?.includes(port));
+  // Of a port that is not in its file, the sidecar reports nothing.
+  const isAsked = (port: number): boolean => snapshot.mesh.files.get(service)?.includes(`"${hostPort(address, port)}"`) === true;
+  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => isAsked(port) && !snapshot.ownPorts?.includes(port));
   const ports = [...(mesh.control === undefined ? [] : [mesh.control]), ...binds].filter(
     (port) => !taken.includes(hostPort(address, port)),
   );

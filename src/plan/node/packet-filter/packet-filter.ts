@@ -31,6 +31,7 @@ import {
   type UpstreamPort,
 } from './rules.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
+import { listens } from '#plan/node/job.ts';
 
 export const packetFilterKey = 'packet-filter';
 const hostsKey = 'hosts-file';
@@ -305,8 +306,10 @@ function adminPortsOf({ admin = '', uid }: PacketFilterSnapshot['caddy']): Priva
 }
 
 /** `isFixed`: those of `host_port`, or the allocated ones. */
-function appPortsOf({ app, extra_ports: extra = [], run }: Assignment, isFixed: boolean): SidecarPort[] {
-  if (!app || run?.network === 'host') return [];
+function appPortsOf(assignment: Assignment, isFixed: boolean): SidecarPort[] {
+  const { app, extra_ports: extra = [], run } = assignment;
+  // The port of an app without ports was never checked, and may be that of another program.
+  if (!app || !listens(assignment) || run?.network === 'host') return [];
   const ports = [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => (one.host_port !== undefined) === isFixed);
   return ports.map(({ app_port: port }) => ({ address: app.addr, port }));
 }

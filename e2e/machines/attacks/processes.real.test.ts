@@ -411,6 +411,15 @@ test("the upstream of a granted container on the machine's network silences no p
   await cluster.admin.ctl(['delete', 'service', 'on-host']);
 });
 
+test('a program that listens later at the allocated port of a process gets no call of the agent', async () => {
+  await deployer.apply([appOf('deaf', { command: ['sleep', '600'] }, { health: { type: 'none' } })], '--wait');
+  // The rules for this later app come after those for the running one.
+  await deployer.apply([appOf('after-deaf')], '--wait');
+  const [{ port } = assert.fail()] = await instances(cluster, 'deaf');
+  await startProgram(port);
+  assert.deepEqual([await cluster.first.must(answerAt(port)), await cluster.first.must(answerAt(7301))], ['', 'machine']);
+});
+
 test('a job without ports silences no program at its host_port', async () => {
   await startProgram(7310, 'nobody');
   await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);

@@ -10,6 +10,9 @@ const accepts = 'tcp flags & (syn | ack) == syn | ack';
 const mark = (bit: string): string => `ct mark set ct mark | ${bit}`;
 const has = (bit: string): string => `ct mark & ${bit} != 0`;
 const to = (set: string): string[] => [`ip daddr . tcp dport @${set}`, `ip6 daddr . tcp dport @${set}6`];
+/** Only at the ports of this table: the tables of all agents on a machine share the marks. */
+const dropFrom = (set: string, bit: string): string[] =>
+  [`ip saddr . tcp sport @${set}`, `ip6 saddr . tcp sport @${set}6`].map((port) => `${accepts} ${has(bit)} ${port} drop`);
 
 /** For the packets of callers that must not use the `upstreams` of a process. */
 export const strangerRules = to('upstream_ports').map((port) => `${opens} ${port} ${mark(marks.notForSidecar)}`);
@@ -24,14 +27,14 @@ export function chosenPortRules(sidecarUid: number, trusted: string): string[] {
     `${accepts} ${has(marks.forApp)} meta skuid . tcp sport @called_users accept`,
     ...to('upstream_ports').map((port) => `${opens} ${port} meta skuid . tcp dport @upstream_users ${mark(marks.forSidecar)} accept`),
     ...strangerRules.map((rule) => `meta skuid != @${trusted} ${rule}`),
-    `${accepts} ${has(marks.forApp)} drop`,
+    ...dropFrom('called_ports', marks.forApp),
     // A socket keeps its user: a sidecar may have got it from a previous one that ran as root.
     ...['ip saddr . tcp sport @opened_ports', 'ip6 saddr . tcp sport @opened_ports6'].map(
       (port) => `${accepts} ${has(marks.notForSidecar)} ${port} meta skuid @${trusted} drop`,
     ),
     `${accepts} ${has(marks.notForSidecar)} meta skuid != ${sidecarUid} accept`,
-    `${accepts} ${has(marks.notForSidecar)} drop`,
+    ...dropFrom('upstream_ports', marks.notForSidecar),
     `${accepts} ${has(marks.forSidecar)} meta skuid @${trusted} accept`,
-    `${accepts} ${has(marks.forSidecar)} drop`,
+    ...dropFrom('upstream_ports', marks.forSidecar),
   ];
 }

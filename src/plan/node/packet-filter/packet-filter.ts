@@ -316,7 +316,8 @@ function appPortsOf(assignment: Assignment, isFixed: boolean): SidecarPort[] {
 
 /** Only while the process runs: it started because the ports were free, so no program of the machine loses its port. */
 function fixedPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): FixedPort[] {
-  const ports = appPortsOf(assignment, true);
+  // Also allocated ones: a program of root that listens there later would get the app's probe and hook.
+  const ports = [...appPortsOf(assignment, true), ...appPortsOf(assignment, false)];
   const uid = ports.length === 0 ? undefined : uidOf(snapshot, assignment);
   if (uid === undefined || !users.has(uid)) return [];
   const isRunning = knownUnits(snapshot, driverOf(assignment)).some(

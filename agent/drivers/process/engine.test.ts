@@ -373,7 +373,7 @@ describe('processes', () => {
       await waitFor('the app to answer', () => fetchText(other));
       const unit = (await engine('node-1').list()).find(({ labels }) => labels.instance === 'elsewhere-1');
       const app = { addr, port, container_port: port };
-      const assignment = { app, managed: true, run: { driver: 'process' } } as const;
+      const assignment = { app, managed: true, protocol: 'http', run: { driver: 'process' } } as const;
       const target = probeTargetOf({ assignment, unit: { known: true, value: unit }, memory: {} }, healthOf({ protocol: 'http' }));
       assert.ok(target);
       const remedy = `have it listen on $PORT, or set run.host_port: ${other}`;

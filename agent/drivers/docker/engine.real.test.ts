@@ -193,7 +193,7 @@ describe('docker', () => {
         await engine.start(id);
         const unit = (await engine.list()).find((one) => one.id === id);
         const app = { addr: '127.0.0.1', port: spec.publish?.port ?? 0, container_port: 8080 };
-        const assignment = { app, managed: true, run: { driver: 'docker' } } as const;
+        const assignment = { app, managed: true, protocol: 'http', run: { driver: 'docker' } } as const;
         for (const type of types) {
           const probed = async (value: Unit | undefined): Promise<string> => {
             const health = healthOf({ protocol: 'http', health: { type, path: '/healthz' } });

@@ -103,11 +103,12 @@ class NftTable implements PacketFilter {
     await diskFiles.write(path, text, 0o644);
   }
 
-  isFree(port: number): Promise<boolean> {
+  isFree(port: number, address = '0.0.0.0'): Promise<boolean> {
     return new Promise((resolve) => {
-      const server = createServer();
-      server.once('error', () => resolve(false));
-      server.listen({ host: '0.0.0.0', port, exclusive: true }, () => server.close(() => resolve(true)));
+      // An open connection would delay the close.
+      const server = createServer((socket) => socket.destroy());
+      server.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'EADDRINUSE'));
+      server.listen({ host: address, port, exclusive: true }, () => server.close(() => resolve(true)));
     });
   }
 }

@@ -8,6 +8,7 @@ import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
 import { sameJson } from '#model/json.ts';
 import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
+import { newPortsOf } from '#plan/node/new-ports.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { confinedCgroupOf } from '#plan/node/packet-filter/confined.ts';
@@ -22,6 +23,7 @@ import {
   type KeyWait,
   meshProcessOf,
   type MeshSnapshot,
+  type NewPort,
   type NodeAction,
   type NodeSnapshot,
   type Observed,
@@ -58,6 +60,8 @@ export class SnapshotMaker {
   #meshPendingSinceMs: number | undefined;
   /** Ports of sidecars that other processes use. */
   #taken: readonly number[] = [];
+  /** Results of the last `#portsInUse`, by key and address. */
+  #freePorts: ReadonlyMap<string, boolean> = new Map();
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
 
@@ -122,7 +126,22 @@ export class SnapshotMaker {
       waits,
     };
     this.#memory = remember(base, await this.#withConnections(base), probes, () => interfaces.random.next());
-    return { snapshot: { ...base, memory: this.#memory } };
+    return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
+  }
+
+  async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
+    const { packetFilter } = this.#context.interfaces;
+    if (!packetFilter) return [];
+    const [free, inUse] = [new Map<string, boolean>(), [] as NewPort[]];
+    for (const one of newPortsOf(snapshot)) {
+      const name = `${one.key} ${one.address} ${one.port}`;
+      // A running action may have taken the port since the snapshot was made, or need it now.
+      const previous = snapshot.busy.has(one.key) ? this.#freePorts.get(name) : undefined;
+      free.set(name, previous ?? (await packetFilter.isFree(one.port, one.address)));
+      if (!free.get(name)) inUse.push(one);
+    }
+    this.#freePorts = free;
+    return inUse;
   }
 
   async #packetFilter(

@@ -69,7 +69,7 @@ export class SimulatedPacketFilter {
         return { cancel: () => void this.#subscribers.delete(subscriber) };
       },
       ensureCgroups: (names) => Promise.resolve(new Map(names.map((name) => [name, { path: name, id: '1' }]))),
-      isFree: (port) => Promise.resolve(!this.#host.holderOf('0.0.0.0', port)),
+      isFree: (port, address = '0.0.0.0') => Promise.resolve(!this.#host.holderOf(address, port)),
       readHosts: () => Promise.resolve(this.hosts),
       writeHosts: (text) => pass('writeHosts', () => void (this.hosts = text)),
       readResolvConf: (path) => Promise.resolve(this.resolvConf.get(path)),

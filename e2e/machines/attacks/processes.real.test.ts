@@ -420,6 +420,35 @@ test('a program that listens later at the allocated port of a process gets no ca
   assert.deepEqual([await cluster.first.must(answerAt(port)), await cluster.first.must(answerAt(7301))], ['', 'machine']);
 });
 
+test("an instance that does not start silences no program in the node's range of ports", async () => {
+  await deployer.apply([appOf('refused', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] })]);
+  await reasonOf('refused', /belongs to a program of the cluster/);
+  const [text = ''] = (await readStore(cluster, 'assignments/node-1/refused/')).records.values();
+  const { port } = (JSON.parse(text) as { app: { port: number } }).app;
+  await startProgram(port, 'nobody');
+  await waitFor('the program to answer', async () => (await cluster.first.must(answerAt(port), { user: 'helper' })) === 'machine');
+  await cluster.admin.ctl(['delete', 'service', 'refused']);
+});
+
+test('programs at the next ports of the range lose no client while a task gets other ports', async () => {
+  const used = [...(await readStore(cluster, 'assignments/node-1/')).records.values()].flatMap((text) => text.match(/\b2\d{4}\b/g) ?? []);
+  const listening = await cluster.first.must('ss -Hltn');
+  const range = Array.from({ length: 200 }, (_, at) => 20_000 + at);
+  const ports = range.filter((port) => !used.includes(String(port)) && !listening.includes(`:${port} `)).slice(0, 3);
+  for (const port of ports) await startProgram(port, 'nobody');
+  await deployer.apply([{ kind: 'Job', name: 'steered', run: { driver: 'process', command: ['sleep', '600'] } }]);
+  assert.equal((await deployer.ctl(['job', 'run', 'steered', '--detach'])).code, 0);
+  const answers = new Set<string>();
+  let wasTaken = false;
+  await waitFor('the task to run', async () => {
+    for (const port of ports) answers.add(await cluster.first.must(answerAt(port), { user: 'helper' }));
+    const tasks = await instances(cluster, 'steered');
+    wasTaken ||= tasks.some(({ reason }) => reason?.includes('in use'));
+    return tasks.some(({ state }) => state === 'ready');
+  });
+  assert.deepEqual([wasTaken, [...answers]], [true, ['machine']]);
+});
+
 test('a job without ports silences no program at its host_port', async () => {
   await startProgram(7310, 'nobody');
   await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);

@@ -23,6 +23,7 @@ import { checkOf } from './health/container-check.ts';
 import { hookStep } from './health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './job.ts';
 import { livenessDueMs } from './health/restart-unready.ts';
+import { takenAddresses } from './new-ports.ts';
 import { frozen } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
@@ -155,7 +156,7 @@ function stepsTowardsRunning(at: Position): Steps {
   if (isOver(snapshot, work)) return { actions: [], blocked: [] };
   if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozen(snapshot));
   if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
-  const taken = takenControl(snapshot, work.assignment);
+  const taken = takenControl(snapshot, work.assignment, unit);
   // The address is part of the unit's environment: remove the unit, and create a new one after the controller has chosen another port.
   if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
   if (!unit) return stepsTowardsUnit(at);
@@ -202,13 +203,15 @@ function stepsTowardsRunning(at: Position): Steps {
 const takenAfterMs = 10_000;
 
 /** Why an app must not run with its current control address: another process listens there and would receive the app's calls. */
-function takenControl(snapshot: NodeSnapshot, assignment: Assignment): Reason<'port_taken'> | undefined {
+function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit | undefined): Reason | undefined {
   const { monotonicMs, mesh, trustLevel } = snapshot;
   const control = controlAddress(snapshot, assignment.service);
-  if (control === undefined || assignment.job || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment)) return undefined;
-  if (!mesh.served.get(assignment.service)?.taken.includes(control)) return undefined;
-  if (monotonicMs - (mesh.pendingSinceMs ?? monotonicMs) < takenAfterMs) return undefined;
-  return reasonOf('port_taken', { address: control, port: portOf(control) });
+  // The unit of a task is never replaced.
+  if (control === undefined || (assignment.job && unit) || trustLevel !== 'trusted' || !needsMesh(snapshot, assignment)) return undefined;
+  if (!takenAddresses(snapshot, assignment.service).includes(control)) return undefined;
+  if (monotonicMs - (mesh.pendingSinceMs ?? monotonicMs) >= takenAfterMs)
+    return reasonOf('port_taken', { address: control, port: portOf(control) });
+  return unit ? undefined : reasonOf('sidecar_pending', { address: control });
 }
 
 /** Whether the unit can never start again and may be replaced. The unit of a task is replaced only for another address, before it ever ran. */

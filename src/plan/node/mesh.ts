@@ -17,6 +17,7 @@ import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { drainEndsAt, phaseOf } from './instance.ts';
 import { arePortsPending, isTablePending } from './packet-filter/packet-filter.ts';
 import { listens } from './job.ts';
+import { addressesInUse, takenAddresses } from './new-ports.ts';
 import { controlAddress, hostPort, ipv6NetworkOf, localAddress, needsMesh, networkOf, portOf } from './service-addresses.ts';
 import { isReplaceDue, whyReplaced } from './certificates/replacement.ts';
 import { hasBundle } from './certificates/trust-bundle.ts';
@@ -90,14 +91,22 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
   ];
 }
 
+function meshPortsOf({ extra_ports: extra = [], mesh }: LocalInstance['assignment']): number[] {
+  return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
+}
+
 /** Each port once, also during a change: the sidecar would refuse the whole file. */
-function upstreamTables(list: readonly MeshWork[], address: string): object[] {
+function upstreamTables(list: readonly MeshWork[], address: string, inUse: readonly string[]): object[] {
   const binds = new Map<string, number>();
   for (const { work } of list) for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
-  const controls = list.map(({ work }) => work.assignment.mesh.control);
+  const others = list.flatMap(({ work: { assignment } }) => [
+    assignment.mesh.control,
+    ...(assignment.mesh.bind?.addr === address ? meshPortsOf(assignment) : []),
+  ]);
+  const isFree = (port: number): boolean => !others.includes(port) && !inUse.includes(hostPort(address, port));
   return [...binds]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .filter(([, port], at, all) => !controls.includes(port) && all.findIndex(([, other]) => other === port) === at)
+    .filter(([, port], at, all) => isFree(port) && all.findIndex(([, other]) => other === port) === at)
     .map(([called, port]) => ({ ...parseCalledName(called), bind: hostPort(address, port) }));
 }
 
@@ -109,7 +118,8 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   const control = controlAddress(snapshot, service);
   const network = list.some(({ work }) => appAbilitiesOf(work.assignment)?.hasOwnNetwork) ? networkOf(snapshot, service) : undefined;
   const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
-  const upstream = upstreamTables(list, address);
+  const inUse = addressesInUse(snapshot, meshKey(service));
+  const upstream = upstreamTables(list, address, inUse);
   // While the engine does not answer, the container may run: it must not lose its entry.
   if (list.some(({ work }) => !work.unit.known && work.assignment.app && listens(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
@@ -118,7 +128,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
     service: {
       name: service,
       ...(protocol !== undefined && { protocol }),
-      ...(control !== undefined && { control_addr: control }),
+      ...(control !== undefined && !inUse.includes(control) && { control_addr: control }),
       ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
     },
     ...(instance.length > 0 && { instance }),
@@ -147,8 +157,10 @@ export function isMeshPending(
     const one = served.get(service);
     return one?.configDigest !== sha256Hex(text) || !hasBundle(one, bundle);
   };
+  const lacksControl = ({ mesh, service }: LocalInstance['assignment']): boolean =>
+    mesh.control !== undefined && !files.get(service)?.includes('control_addr');
   const isAwaited = (one: LocalInstance['assignment']): boolean =>
-    one.desired === 'running' && files.has(one.service) && !isServed({ mesh: { served } }, one);
+    one.desired === 'running' && files.has(one.service) && (lacksControl(one) || !isServed({ mesh: { served } }, one));
   return [...files].some(isOld) || assignments.some(isAwaited) || [...served.values()].some(({ taken }) => taken.length > 0);
 }
 
@@ -156,14 +168,10 @@ export function isMeshPending(
  * Why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive the calls
  * of its callers or of the app itself.
  */
-export function takenPort(
-  { mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> },
-  assignment: LocalInstance['assignment'],
-): Reason | undefined {
-  const taken = mesh.served.get(assignment.service)?.taken ?? [];
+export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: LocalInstance['assignment']): Reason | undefined {
+  const taken = takenAddresses(snapshot, assignment.service);
   const { bind, control, upstreams = [] } = assignment.mesh;
-  const meshPorts = [bind?.port, ...(assignment.extra_ports ?? []).map((one) => one.mesh_port)].filter((port) => port !== undefined);
-  const own = meshPorts.find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
+  const own = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
   if (own !== undefined) return reasonOf('port_taken', { address: hostPort(bind?.addr ?? '', own), port: own });
   const ports = new Set([control, ...upstreams.map((one) => one.bind)]);
   const local = taken.find((address) => ports.has(portOf(address)));

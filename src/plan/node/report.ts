@@ -31,6 +31,7 @@ import { identityKey, identityProblem } from './certificates/node-certificate.ts
 import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './job.ts';
 import { needsMesh, portOf } from './service-addresses.ts';
 import { isServed, takenPort } from './mesh.ts';
+import { takenAddresses } from './new-ports.ts';
 import { downAfterExits, instanceKey, instanceName, meshKey, type NodePlan, type NodeSnapshot, type TaskEnd } from './snapshot.ts';
 import { appliedRevision, uncertifiedHosts } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
@@ -266,7 +267,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
   for (const [service, served] of snapshot.mesh.served) {
     for (const problem of served.problems.slice(0, 4)) add('sidecar_problem', reasonOf('sidecar_problem', { service, problem }));
     // Ingress routes have no instance that could report this problem.
-    for (const address of service === reservedService ? served.taken : [])
+    for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
       add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
   }
   const unfiltered = snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment)) && filterProblem(snapshot);

@@ -57,7 +57,7 @@ export function localAddress(snapshot: NodeSnapshot, service: string): string | 
     all.some((one) => one.service === service && appAbilitiesOf(one)?.hasOwnNetwork);
   const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
   if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running'))) return gateway;
-  return assignments.find((assignment) => assignment.app)?.app?.addr ?? snapshot.appAddr;
+  return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
 }
 
 /** `address:port` of the service's outbound proxy; undefined if it has none. */

@@ -254,6 +254,14 @@ export interface KeyWait {
   failures: number;
 }
 
+/** A port of the machine that an instance or a sidecar is about to take. */
+export interface NewPort {
+  /** Key of the actions that take it. */
+  key: string;
+  address: string;
+  port: number;
+}
+
 /** Everything that `planNode` reads. */
 export interface NodeSnapshot {
   nowMs: number;
@@ -275,6 +283,8 @@ export interface NodeSnapshot {
   policy: NodePolicy;
   /** Ports of the cluster's programs on this machine. No app gets them, also while these programs are stopped. */
   ownPorts?: readonly number[];
+  /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
+  portsInUse?: readonly NewPort[];
   /** Of the services with assignments. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];

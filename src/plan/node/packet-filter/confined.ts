@@ -11,6 +11,7 @@ import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
+import { isConfigured, takenAddresses } from '#plan/node/new-ports.ts';
 import { listens } from '#plan/node/job.ts';
 
 /** The first line of the script. */
@@ -141,9 +142,9 @@ function sidecarCallsOf(snapshot: NodeSnapshot, assignment: Assignment, uids: re
   const { mesh, service } = assignment;
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
   if (address === undefined || uids.length === 0) return [];
-  const taken = snapshot.mesh.served.get(service)?.taken ?? [];
+  const taken = takenAddresses(snapshot, service);
   // Of a port that is not in its file, the sidecar reports nothing.
-  const isAsked = (port: number): boolean => snapshot.mesh.files.get(service)?.includes(`"${hostPort(address, port)}"`) === true;
+  const isAsked = (port: number): boolean => isConfigured(snapshot, service, hostPort(address, port));
   const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => isAsked(port) && !snapshot.ownPorts?.includes(port));
   const ports = [...(mesh.control === undefined ? [] : [mesh.control]), ...binds].filter(
     (port) => !taken.includes(hostPort(address, port)),

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sha256Hex } from '#model/digest.ts';
 import type { Assignment } from '#model/generated.ts';
-import { assignment, ipv6Network, network, nodeState, unit } from '#plan/node/testing/fixtures.ts';
+import { applied, assignment, ipv6Network, network, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
+import { newPortsOf } from '#plan/node/new-ports.ts';
 import { planNode } from '#plan/node/node.ts';
 import { cgroupNameOf } from './host-network.ts';
 import { filterProblem, tableOf, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
@@ -130,6 +131,45 @@ test('the port of a process is private; its control port too, also if the servic
   const shared = rulesIn(node({}, {}, { assignments: [tool, process('web-0', 'web', 'app')] }));
   assert.deepEqual(elementsOf('port_users', shared), ['1000 . 127.0.0.11 . 19000']);
   assert.ok(!ports({ ...tool, run: { ...tool.run, host_port: 80 } }).includes(`127.0.0.11 . ${tool.app?.port}`));
+});
+
+/** The snapshot after the agent has found a program at each new port. */
+const withPortsInUse = (snapshot: NodeSnapshot): NodeSnapshot => ({ ...snapshot, portsInUse: newPortsOf(snapshot) });
+
+test('a port that is in use before its app or its sidecar has it gets no rule, no configuration and no unit, also for a task', () => {
+  const tool = assignment('tool-0', { service: 'tool', run: { driver: 'process', command: ['/usr/bin/app'] } });
+  const withBind = { ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 5432 }] } };
+  for (const one of [withBind, { ...withBind, job: { run_id: 'r', index: 0, attempt: 1 } }]) {
+    const free = applied(node({}, {}, { assignments: [one] }), {
+      kind: 'issue_certificate',
+      key: '',
+      service: 'tool',
+      first: true,
+      reason: '',
+    });
+    const ports = new RegExp(`\\b(${tool.app?.port}|19000|5432)\\b`, 'g');
+    assert.equal(new Set(rulesIn(free)?.match(ports)).size, 3);
+    assert.ok(planNode(free).actions.some(({ kind }) => kind === 'create_unit'));
+    const inUse = withPortsInUse(free);
+    assert.equal(rulesIn(inUse)?.match(ports), null);
+    const { actions } = planNode(inUse);
+    assert.ok(!actions.some(({ kind }) => kind === 'create_unit'));
+    assert.doesNotMatch(actions.find((action) => action.kind === 'write_mesh_config')?.content ?? assert.fail(), ports);
+    const late = planNode({ ...inUse, mesh: { ...inUse.mesh, pendingSinceMs: inUse.monotonicMs - 10_000 } });
+    assert.ok(late.blocked.some(({ reason }) => reason === 'port_taken'));
+  }
+});
+
+test('a port keeps its rules against another listener once the app has started, or the sidecar is configured', () => {
+  const tool = process('tool-0', 'tool', 'app');
+  const engines = { process: { known: true, value: [unit('tool-0', {}, 'tool')] } } as const;
+  const mesh = { ...nodeState().mesh, files: new Map([['tool', 'control_addr = "127.0.0.11:19000"']]) };
+  const started = node({}, {}, { assignments: [tool], engines, mesh });
+  assert.equal(rulesIn(withPortsInUse(started)), rulesIn(started));
+  // Another service that names the same port takes no rule away.
+  const other = { ...process('other-0', 'other', 'other'), mesh: { mode: 'agent' as const, upstreams: [{ service: 'db', bind: 19_000 }] } };
+  const claimed = withPortsInUse({ ...started, assignments: [tool, other] });
+  assert.ok(elementsOf('private_ports', rulesIn(claimed)).includes('127.0.0.11 . 19000'));
 });
 
 test("the ports of routes are for Caddy's user, and the admin API of an external Caddy too, even if a service claims its port", () => {

@@ -15,8 +15,16 @@ import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { isConfined, userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { controlAddress, hostPort, localAddress, needsMesh, networkOf, ownPortOf, portOf } from '#plan/node/service-addresses.ts';
-import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot } from '#plan/node/snapshot.ts';
+import { hostPort, needsMesh, networkOf, ownPortOf } from '#plan/node/service-addresses.ts';
+import {
+  downAfterExits,
+  instanceKey,
+  instanceName,
+  meshKey,
+  meshProcessOf,
+  type NodeAction,
+  type NodeSnapshot,
+} from '#plan/node/snapshot.ts';
 import { cgroupNameOf, type HostService } from './host-network.ts';
 import { confinedEnding, confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
@@ -31,7 +39,7 @@ import {
   type UpstreamPort,
 } from './rules.ts';
 import type { FilterView, PacketFilterSnapshot } from './view.ts';
-import { listens } from '#plan/node/job.ts';
+import { addressesInUse, appPortsOf, isConfigured, localPortsOf } from '#plan/node/new-ports.ts';
 
 export const packetFilterKey = 'packet-filter';
 const hostsKey = 'hosts-file';
@@ -93,11 +101,10 @@ export function isTablePending(snapshot: NodeSnapshot): boolean {
 export function arePortsPending(snapshot: NodeSnapshot, service: string): boolean {
   const filter = workingFilter(snapshot);
   if (!filter || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
-  const file = snapshot.mesh.files.get(service) ?? '';
   const added = localCallers(snapshot)
     .flatMap((one) => (one.service === service ? sidecarPortsOf(snapshot, one) : []))
     .map(addressOf)
-    .filter((address) => !file.includes(`"${address}"`));
+    .filter((address) => !isConfigured(snapshot, service, address));
   if (added.length === 0) return false;
   const closed = new Set(
     closedSidecarPortsIn(filter.written?.rules ?? '')
@@ -287,8 +294,10 @@ function privatePortsOf(snapshot: NodeSnapshot, { caddy }: PacketFilterSnapshot,
   const ofApps = processes(snapshot).flatMap((one) => {
     const uid = uidOf(snapshot, one);
     const own = uid !== undefined && users.has(uid) ? { uid } : {};
+    const inUse = addressesInUse(snapshot, instanceKey(instanceName(one)));
     // An operator who chose the port wants to reach it.
-    return appPortsOf(one, false).map((port): PrivatePort => ({ ...port, isApp: true, ...own }));
+    const ports = appPortsOf(one, false).filter((port) => !inUse.includes(addressOf(port)));
+    return ports.map((port): PrivatePort => ({ ...port, isApp: true, ...own }));
   });
   const admin = snapshot.assignments.some(({ service }) => service === reservedService) ? adminPortsOf(caddy) : [];
   // A service gets no access to Caddy's port by claiming it for itself.
@@ -303,15 +312,6 @@ function adminPortsOf({ admin = '', uid }: PacketFilterSnapshot['caddy']): Priva
   if (host === undefined) return [];
   const addresses = host.toLowerCase() === 'localhost' ? ['127.0.0.1', '::1'] : [host.replace(/^\[|\]$/g, '')];
   return addresses.map((address) => ({ address, port: Number(port), isApp: true, ...(uid !== undefined && { uid }) }));
-}
-
-/** `isFixed`: those of `host_port`, or the allocated ones. */
-function appPortsOf(assignment: Assignment, isFixed: boolean): SidecarPort[] {
-  const { app, extra_ports: extra = [], run } = assignment;
-  // The port of an app without ports was never checked, and may be that of another program.
-  if (!app || !listens(assignment) || run?.network === 'host') return [];
-  const ports = [{ host_port: run?.host_port, app_port: app.port }, ...extra].filter((one) => (one.host_port !== undefined) === isFixed);
-  return ports.map(({ app_port: port }) => ({ address: app.addr, port }));
 }
 
 /** Only while the process runs: it started because the ports were free, so no program of the machine loses its port. */
@@ -357,8 +357,9 @@ function upstreamPortsOf(snapshot: NodeSnapshot, assignment: Assignment): Upstre
   const binds = new Set(assignment.mesh.upstreams?.map(({ bind }) => bind));
   // No packet has a wildcard as its address.
   const ports = sidecarPortsOf(snapshot, assignment).filter(({ address, port }) => binds.has(port) && !['0.0.0.0', '::'].includes(address));
-  const [file = '', served] = [snapshot.mesh.files.get(assignment.service), snapshot.mesh.served.get(assignment.service)];
-  const isOpen = (address: string): boolean => served !== undefined && file.includes(`"${address}"`) && !served.taken.includes(address);
+  const served = snapshot.mesh.served.get(assignment.service);
+  const isOpen = (address: string): boolean =>
+    isConfigured(snapshot, assignment.service, address) && served?.taken.includes(address) === false;
   return ports.map((port) => ({ ...port, ...(uid !== undefined && { uid }), isOpen: isOpen(addressOf(port)) }));
 }
 
@@ -377,15 +378,12 @@ function foreignBindsOf(snapshot: NodeSnapshot, assignment: Assignment): Sidecar
   return sidecarPortsOf(snapshot, assignment).filter((one) => binds.has(one.port) && (lacksBridge || taken?.includes(addressOf(one))));
 }
 
-/** The control port of a service, and those of its `upstreams`. */
+/** The local ports that its sidecar may open. */
 function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
-  const { mesh, service } = assignment;
-  const [address, control] = [localAddress(snapshot, service), controlAddress(snapshot, service)];
-  if (address === undefined) return [];
-  const ports = [...(control === undefined ? [] : [portOf(control)]), ...(mesh.upstreams ?? []).map(({ bind }) => bind)];
+  const inUse = addressesInUse(snapshot, meshKey(assignment.service));
   // The rules for a port of the sidecar would silence the cluster's program there.
   const isRefused = (port: number): boolean => ownPortOf(snapshot, assignment) !== undefined && snapshot.ownPorts?.includes(port) === true;
-  return ports.filter((port) => !isRefused(port)).map((port) => ({ address, port }));
+  return localPortsOf(snapshot, assignment).filter((one) => !isRefused(one.port) && !inUse.includes(addressOf(one)));
 }
 
 /** A cgroup without an assignment stays a stranger: its container may still run. */

@@ -114,7 +114,12 @@ for (const [client, open] of Object.entries(doors)) {
       const bytes = Buffer.concat([preface, ...uploads.flat()]);
       const peak = await peakDuring(async () => {
         for (let count = 0; count < 40; count++) openGreedy(open).write(bytes);
-        await waitFor('refusals', async () => (await call(open, 'greedy')) === '503 overloaded');
+        await waitFor('refusals', async () => {
+          if ((await call(open, 'greedy')) === '503 overloaded') return true;
+          // The app may have accepted a part of the bodies after the sidecar had refused the other requests.
+          openGreedy(open).write(bytes);
+          return false;
+        });
         assert.equal(await call(open, 'honest'), '200');
       });
       assert.ok(peak > limits.clientBytes / 2 && peak <= limits.clientBytes, `${peak} bytes`);

@@ -3,7 +3,6 @@
 // never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
@@ -21,6 +20,7 @@ import {
 } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { listenProblem } from '#platform/net/listen.ts';
 import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 
@@ -49,12 +49,14 @@ class NftTable implements PacketFilter {
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const otherBridges = Object.keys(networkInterfaces()).filter((name) => otherBridge.test(name));
+    const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
     return {
       table: listing === undefined ? 'absent' : listing === own ? 'current' : 'changed',
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
       ...(otherBridges.length > 0 && { otherBridges }),
+      ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
   }
 
@@ -103,13 +105,8 @@ class NftTable implements PacketFilter {
     await diskFiles.write(path, text, 0o644);
   }
 
-  isFree(port: number, address = '0.0.0.0'): Promise<boolean> {
-    return new Promise((resolve) => {
-      // An open connection would delay the close.
-      const server = createServer((socket) => socket.destroy());
-      server.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'EADDRINUSE'));
-      server.listen({ host: address, port, exclusive: true }, () => server.close(() => resolve(true)));
-    });
+  async isFree(port: number, address = '0.0.0.0'): Promise<boolean> {
+    return (await listenProblem(address, port))?.code !== 'EADDRINUSE';
   }
 }
 

@@ -13,8 +13,8 @@ import { applyRules, listTable, removeTable } from '#platform/system/packet-filt
 import { cgroupPathOf } from './cgroups.ts';
 
 const lookEveryMs = 2000;
-/** One look may fall between two connections of a request. */
-const quietLooks = 2;
+/** Docker pauses for up to 20 seconds before it retries a layer. */
+const quietLooks = 12;
 const defaultPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 const socksPort = 1080;
 

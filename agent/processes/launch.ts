@@ -2,7 +2,7 @@
 // Guarantees for an app: its user has no supplementary groups if the agent is root, and no program gives it more privileges. Its variables
 // take effect only after the last helper: they also change other programs, such as LD_PRELOAD. They are in no argument list.
 import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, dirname, isAbsolute, join } from 'node:path';
+import { delimiter, dirname, isAbsolute, join, normalize } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
 import { closeAbstractSockets, isVisible } from './confinement.ts';
@@ -88,7 +88,9 @@ function helper(name: string): string {
 
 /** The absolute path of an executable program. */
 function executable({ command, confinement }: ProcessSpec, path: string): string {
-  const found = placesOf(command, path).find((place) => isExecutable(place) && (!confinement || isVisible(place, confinement)));
+  // With `..`, the result would show whether a hidden directory exists.
+  const places = placesOf(command, path).map((place) => (confinement ? normalize(place) : place));
+  const found = places.find((place) => isExecutable(place) && (!confinement || isVisible(place, confinement)));
   if (found !== undefined) return found;
   // The same words for a missing and a hidden file: the author of a service must not learn which files the machine has.
   if (confinement) {

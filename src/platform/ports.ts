@@ -325,7 +325,7 @@ export interface PacketFilter {
   subscribe(onRemoval: () => void): { cancel(): void };
   /** Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine. */
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>>;
-  /** Whether no process listens on this TCP port. Without `address`: on any IPv4 address. */
+  /** Whether no process listens on this TCP port. Without `address`: on any address. */
   isFree(port: number, address?: string): Promise<boolean>;
   /** The machine's hosts file; empty if it has none. */
   readHosts(): Promise<string>;

@@ -3,7 +3,6 @@
 // process is still listed, but only a new unit can start. `HOST` and `PORT` tell the app where to listen. Fields that
 // only containers support are refused, not ignored.
 import { defaultStopSignal } from '#model/defaults.ts';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
@@ -19,6 +18,7 @@ import type {
   UnitLabels,
   UnitSpec,
 } from '#platform/ports.ts';
+import { listenProblem } from '#platform/net/listen.ts';
 import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
@@ -260,22 +260,12 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
 
 /** Binds the port for a moment: an app without its port would report that only in its own log. */
 async function checkPortFree({ addr, port }: { addr: string; port: number }): Promise<void> {
-  const server = createServer();
-  try {
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen({ host: addr, port, exclusive: true }, resolve);
+  const problem = await listenProblem(addr, port);
+  if (problem?.code === 'EADDRINUSE') {
+    throw new PhotonError('port_taken', `${addr}:${port} is in use by another process`, {
+      facts: { address: `${addr}:${port}`, port },
+      next: nextStep('port_taken', {}, { port }),
     });
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (code === 'EADDRINUSE') {
-      throw new PhotonError('port_taken', `${addr}:${port} is in use by another process`, {
-        facts: { address: `${addr}:${port}`, port },
-        next: nextStep('port_taken', {}, { port }),
-      });
-    }
-    throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${message}`, { cause: error });
-  } finally {
-    await new Promise<void>((resolve) => server.close(() => resolve()));
   }
+  if (problem) throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${problem.message}`, { cause: problem });
 }

@@ -31,6 +31,9 @@ for (const port of [7001, 53]) {
   socket.bind(port, port === 53 ? '127.0.0.1' : '0.0.0.0');
 }`;
 
+const udpListener = `const socket = require('dgram').createSocket('udp4', (_, from) => socket.send('reached', from.port, from.address));
+socket.bind(7001)`;
+
 const connect = (...place: (string | number)[]): string =>
   `node -e ${quote(`require('net').connect(...${JSON.stringify(place)}).on('error', () => {}).pipe(process.stdout)`)}`;
 /** Only a connected socket learns of a refusal on arrival, and only another one gets the answer to a broadcast. */
@@ -420,6 +423,23 @@ test('a program that listens later at the allocated port of a process gets no ca
   assert.deepEqual([await cluster.first.must(answerAt(port)), await cluster.first.must(answerAt(7301))], ['', 'machine']);
 });
 
+test('programs at the next ports of the range lose no client while a task gets other ports', async () => {
+  const assignments = [...(await readStore(cluster, 'assignments/node-1/')).records.values()].join();
+  const highest = Math.max(...[...assignments.matchAll(/":(2\d{4})\b/g)].map(([, port]) => Number(port)));
+  const ports = [highest + 1, highest + 2, highest + 3];
+  for (const port of ports) await startProgram(port, 'nobody');
+  await deployer.apply([{ kind: 'Job', name: 'steered', run: { driver: 'process', command: ['sleep', '600'] } }]);
+  assert.equal((await deployer.ctl(['job', 'run', 'steered', '--detach'])).code, 0);
+  const answers = new Set<string>();
+  await waitFor('the task to run', async () => {
+    for (const port of ports) answers.add(await cluster.first.must(answerAt(port), { user: 'helper' }));
+    return (await instances(cluster, 'steered')).some(({ state }) => state === 'ready');
+  });
+  assert.deepEqual([...answers], ['machine']);
+  const [task = ''] = (await readStore(cluster, 'assignments/node-1/steered/')).records.values();
+  assert.ok((JSON.parse(task) as { mesh: { control: number } }).mesh.control > highest + 3, task);
+});
+
 test("an instance that does not start silences no program in the node's range of ports", async () => {
   await deployer.apply([appOf('refused', {}, { upstreams: [{ service: 'neighbour', bind: 9100 }] })]);
   await reasonOf('refused', /belongs to a program of the cluster/);
@@ -430,23 +450,25 @@ test("an instance that does not start silences no program in the node's range of
   await cluster.admin.ctl(['delete', 'service', 'refused']);
 });
 
-test('programs at the next ports of the range lose no client while a task gets other ports', async () => {
-  const used = [...(await readStore(cluster, 'assignments/node-1/')).records.values()].flatMap((text) => text.match(/\b2\d{4}\b/g) ?? []);
-  const listening = await cluster.first.must('ss -Hltn');
-  const range = Array.from({ length: 200 }, (_, at) => 20_000 + at);
-  const ports = range.filter((port) => !used.includes(String(port)) && !listening.includes(`:${port} `)).slice(0, 3);
-  for (const port of ports) await startProgram(port, 'nobody');
-  await deployer.apply([{ kind: 'Job', name: 'steered', run: { driver: 'process', command: ['sleep', '600'] } }]);
-  assert.equal((await deployer.ctl(['job', 'run', 'steered', '--detach'])).code, 0);
-  const answers = new Set<string>();
-  let wasTaken = false;
-  await waitFor('the task to run', async () => {
-    for (const port of ports) answers.add(await cluster.first.must(answerAt(port), { user: 'helper' }));
-    const tasks = await instances(cluster, 'steered');
-    wasTaken ||= tasks.some(({ reason }) => reason?.includes('in use'));
-    return tasks.some(({ state }) => state === 'ready');
-  });
-  assert.deepEqual([wasTaken, [...answers]], [true, ['machine']]);
+test('a program that listens later at the host_port of a process without a sidecar gets no call of the agent', async () => {
+  const run = { command: ['sleep', '600'], host_port: 7311 };
+  await deployer.apply([appOf('unmeshed', run, { mesh_mode: 'none', health: { type: 'none' } })], '--wait');
+  await deployer.apply([appOf('after-unmeshed')], '--wait');
+  await cluster.first.must(`systemd-run node -e ${quote(`require('http').createServer((_, response) => response.end('machine')).listen(7311)`)}
+    until ss -Hltn sport = 7311 | grep -q .; do sleep 0.1; done`);
+  assert.equal(await cluster.first.must(answerAt(7311)), 'machine');
+  assert.equal((await cluster.first.run(`curl -s --connect-timeout 2 http://${cluster.first.ip}:7311/`)).stdout, '');
+});
+
+test('a confined process reaches no port that Docker publishes through a virtual address, and finds no hidden directory by its command', async () => {
+  await cluster.first.must(`id=$(docker run -d -p 7060:7001/udp --entrypoint sleep ${busyboxImage} 600)
+    systemd-run nsenter -n -t $(docker inspect -f '{{.State.Pid}}' $id) node -e ${quote(udpListener)}`);
+  await waitFor('another user to reach it', async () =>
+    (await cluster.first.run(`timeout 2 ${send(7060, '10.211.0.77')}`, { user: 'helper' })).stdout.includes('reached'),
+  );
+  assert.equal(await inApp('confined', `timeout 2 ${send(7060, '10.211.0.77')}; echo done`), 'done\n');
+  const detour = ['/no/such/../../usr/bin/sleep', '600'];
+  await deployer.apply([{ name: 'detour', run: { driver: 'process', command: detour } }], '--wait');
 });
 
 test('a job without ports silences no program at its host_port', async () => {

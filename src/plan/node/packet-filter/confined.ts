@@ -75,7 +75,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
     const added = rules.map((rule) => `add rule ${chain} ${rule}`);
     return [`add chain ${chain} { type filter hook ${hook} priority 0; }`, `flush chain ${chain}`, ...added];
   };
-  const lines = [`add table inet ${table}`, ...chainLines('output', output), ...chainLines('input', receiveRules(services))];
+  const lines = [`add table inet ${table}`, ...chainLines('output', output), ...chainLines('input', receiveRules(packetFilter, services))];
   return `${confinedHeading}${lines.join('\n')}\n`;
 }
 
@@ -96,7 +96,8 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
     'meta l4proto { tcp, udp } th dport 53 accept',
-    `ct status dnat ct original ip daddr ${range} accept`,
+    // Docker translates virtual addresses too, at ports that it publishes on all addresses.
+    `ct status dnat ct original ip daddr ${range} fib daddr type local accept`,
     // A port that Docker publishes: its packets never reach the input chain.
     'ct status dnat reject',
     ...[...new Set(ports)].sort().map((port) => `${port} ${remember} accept`),
@@ -111,7 +112,8 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
 }
 
 /** For all packets that arrive. The user of a listener is unknown there, and one with a full queue answers without its user. */
-function receiveRules(services: readonly ConfinedService[]): string[] {
+function receiveRules({ view }: PacketFilterSnapshot, services: readonly ConfinedService[]): string[] {
+  const { firstClientPort = 0 } = view.known ? view.value : {};
   const refuse = (packets: string): string[] => [`meta l4proto tcp ${packets} reject with tcp reset`, `meta l4proto udp ${packets} reject`];
   return [
     'meta l4proto != { tcp, udp } accept',
@@ -122,9 +124,9 @@ function receiveRules(services: readonly ConfinedService[]): string[] {
         `iifname "lo" meta mark & ${ownMark + 0xff_ffff} == ${ownMark + at} ${inCgroup(cgroup)} accept comment "cgroup ${cgroup.id}"`,
     ),
     ...refuse(`iifname "lo" meta mark & ${ownMark} != 0`),
-    // On loopback, a process could make any datagram look like an answer, by first sending one to each port.
-    'meta l4proto udp ct direction reply iifname != "lo" accept',
-    'meta l4proto udp ct direction reply ct original proto-dst 53 accept',
+    // A process can make any datagram look like an answer, by first sending one to each port of its sender.
+    `udp dport >= ${firstClientPort} ct direction reply iifname != "lo" accept`,
+    `udp dport >= ${firstClientPort} ct direction reply ct original proto-dst 53 accept`,
     ...services.flatMap(({ appPorts, cgroup }) => [
       ...(appPorts.length === 0 ? [] : [`tcp dport ${setOf(appPorts)} ${inCgroup(cgroup)} accept`]),
       ...refuse(inCgroup(cgroup)),

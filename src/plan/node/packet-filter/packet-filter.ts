@@ -240,7 +240,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     // A service gets no rule for the private port of another one by claiming it.
     upstreamPorts: upstreams.filter((one) => !privatePorts.some((other) => addressOf(other) === addressOf(one))),
     calledPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
-    fixedPorts: processes(snapshot).flatMap((one) => fixedPortsOf(snapshot, one, users)),
+    fixedPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
     hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
@@ -318,7 +318,7 @@ function adminPortsOf({ admin = '', uid }: PacketFilterSnapshot['caddy']): Priva
 function fixedPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): FixedPort[] {
   // Also allocated ones: a program of root that listens there later would get the app's probe and hook.
   const ports = [...appPortsOf(assignment, true), ...appPortsOf(assignment, false)];
-  const uid = ports.length === 0 ? undefined : uidOf(snapshot, assignment);
+  const uid = ports.length > 0 && appAbilitiesOf(assignment)?.usesMachineUsers ? uidOf(snapshot, assignment) : undefined;
   if (uid === undefined || !users.has(uid)) return [];
   const isRunning = knownUnits(snapshot, driverOf(assignment)).some(
     ({ labels, state }) => labels.instance === assignment.instance_id && labels.service === assignment.service && state === 'running',

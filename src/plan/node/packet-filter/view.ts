@@ -13,6 +13,8 @@ export interface FilterView {
   conflict?: string;
   /** Interfaces whose names start with `br-`, and that Docker has not named. */
   otherBridges?: readonly string[];
+  /** The lowest port that the kernel gives to a socket that names none. */
+  firstClientPort?: number;
 }
 
 /** A cgroup of version 2. */

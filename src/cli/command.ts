@@ -5,6 +5,7 @@ import type { Kind } from '#model/kinds.ts';
 import type { Context, StoreContext } from './context.ts';
 import { parseDuration } from '#model/duration.ts';
 import { idOf } from '#ops/records/kinds.ts';
+import { completeName } from '#ops/records/short-names.ts';
 
 const defaultWait = '5m';
 
@@ -25,6 +26,12 @@ export type StoreAction = <A extends unknown[]>(
 /** An argument with the id of one record, such as `web` or `service/web`. */
 export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
   return new Argument(usage).argParser((text) => idOf(kind, text));
+}
+
+/** As `action`, for a command whose first argument is a service: completes a short name. */
+export function onService(action: Action) {
+  return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number>) =>
+    action(async (context, name: string, ...given: A) => run(context, await completeName(context, { name }), ...given));
 }
 
 /** `--wait [timeout]`; its value is in milliseconds. */

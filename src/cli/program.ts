@@ -40,6 +40,7 @@ import { addPutCommand } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
+import { addScaleCommand } from './commands/scale.ts';
 import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top/index.ts';
@@ -198,6 +199,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addEditCommand(program, action, host.env);
   addApplyCommands(program, action, host.stdin);
   addRolloutCommands(program, action);
+  addScaleCommand(program, action);
   addGrantCommands(program, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;

@@ -274,8 +274,8 @@ export function nodeStateOf(node: Pick<t.Node, 'state'>): NonNullable<t.Node['st
 }
 
 /** The number of instances of a managed service. */
-export function replicasOf(service: Pick<t.Service, 'replicas'>): number {
-  return service.replicas ?? 1;
+export function replicasOf(service: Pick<t.Service, 'replicas' | 'stopped'>): number {
+  return service.stopped ? 0 : (service.replicas ?? 1);
 }
 
 /** How many seconds a draining instance may keep its connections. */

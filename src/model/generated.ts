@@ -2356,6 +2356,23 @@ export interface Service {
    * Number of instances.
    */
   replicas?: number;
+  /**
+   * The service has no instances. Set by `stack stop`; `stack start` and the next deployment remove it.
+   */
+  stopped?: boolean;
+  /**
+   * The last `stack deploy` that changed the revision, for `stack rollback`.
+   */
+  last_update?: {
+    /**
+     * Counts the updates of the stack.
+     */
+    number: number;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    previous_revision: string;
+  };
   run?: Run;
   resources?: Resources;
   /**

@@ -14,6 +14,7 @@ export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/g
 export { followEvents, listEvents } from './events.ts';
 export { describeRecords } from './records/describe.ts';
 export { getRecords, listRecords } from './records/get.ts';
+export { completeName } from './records/short-names.ts';
 export { watchRecords } from './records/watch.ts';
 
 // Explaining
@@ -23,12 +24,14 @@ export { explainSubject } from './why.ts';
 
 // Rollouts
 export { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
+export { scaleServices } from './scale.ts';
 export { waitGone, waitServices } from './wait/services.ts';
 
 // Jobs and stacks
 export { listJobs, listRuns } from './jobs/list.ts';
 export { followJobOutput, readJobOutput } from './jobs/output.ts';
 export { runJob, stopRun, waitRun } from './jobs/runs.ts';
+export { restartStack, rollbackStack, selectServices, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, waitDeployed } from './stacks/deploy.ts';
@@ -41,6 +44,7 @@ export { renewCertificates, revokeCertificates } from './certificates/revoke.ts'
 export { verifyCertificate } from './certificates/verify.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
+export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 

@@ -69,6 +69,14 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
   return changeService(context, name, (service) => (updateOf(service).paused ? withPause(service, false) : service));
 }
 
+/** Why a service with a paused rollout can't be restarted. */
+export function pausedError(name: string): PhotonError {
+  return new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
+    where: `service/${name}`,
+    next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
+  });
+}
+
 /**
  * Replaces every instance with a new one of the same spec, in a rollout. Only an operator's restart lets a granted service follow its tag.
  * Throws `GrantNeeded`, and `conflict` if the rollout is paused.
@@ -81,11 +89,7 @@ export async function restartService(context: OpContext, { service: name }: OfSe
     context,
     name,
     (service) => {
-      if (updateOf(service).paused)
-        throw new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
-          where: `service/${name}`,
-          next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
-        });
+      if (updateOf(service).paused) throw pausedError(name);
       raised ??= (service.restart ?? 0) + 1;
       return { ...service, restart: Math.max(raised, service.restart ?? 0) };
     },
@@ -141,6 +145,15 @@ export function undoTarget(
   });
 }
 
+/** The service with the spec of a revision, and without a pause. */
+export function withRevision(service: Service, target: ServiceRevision): Service {
+  const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
+  const { extra_ports: _extraPorts, health: _health, ...others } = rest;
+  const { health: recorded, ...spec } = target.spec;
+  const health = healthOfRevision(service.health, recorded);
+  return { ...others, ...spec, ...(health && { health }) };
+}
+
 /** The result of `undoRollout`. */
 export interface Undone extends Changed {
   /** The revision that the service returns to. */
@@ -165,18 +178,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
     (service) => {
       target = undoTarget(service, records, status, toRevision);
       resumed = updateOf(service).paused;
-      const {
-        run: _run,
-        ports: _ports,
-        protocol: _protocol,
-        resources: _resources,
-        restart: _restart,
-        ...rest
-      } = withPause(service, false);
-      const { extra_ports: _extraPorts, health: _health, ...others } = rest;
-      const { health: recorded, ...spec } = target.spec;
-      const health = healthOfRevision(service.health, recorded);
-      return { ...others, ...spec, ...(health && { health }) };
+      return withRevision(service, target);
     },
     writeWithGrant(context, { ...input, isUndo: true }, (one) => {
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
@@ -186,9 +188,9 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
 }
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */
-function currentRevision(service: Service, status: ServiceStatus | undefined): string | undefined {
+export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
   const requested = revisionOf(service);
-  const { rollout } = status ?? {};
+  const { rollout } = (await statusOf(context, service.name)) ?? {};
   const returned = rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed');
   return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
@@ -200,7 +202,7 @@ export async function rolloutHistory(
 ): Promise<(ServiceRevision & { current: boolean })[]> {
   const { record: service } = await readValid(context, 'service', [name]);
   checkRollsOut(service);
-  const current = currentRevision(service, await statusOf(context, name));
+  const current = await currentRevision(context, service);
   return (await revisionsOf(context, name)).map(({ record }) => ({ ...record, current: record.revision === current }));
 }
 

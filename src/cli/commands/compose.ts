@@ -9,8 +9,11 @@ import { followCompose } from '#cli/output/stack.ts';
 
 /** Adds the options that name compose files, as those of Docker Compose do. */
 export function composeOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
+  // Both fill one list, so that the order of the files stays.
+  const asInSwarm = Object.assign(new Option('-c, --compose-file <file>', 'the same as --file'), { attributeName: () => 'file' });
   return command
     .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
+    .addOption(asInSwarm.argParser(collect))
     .option('--env-file <file>', 'file with variables, instead of .env beside the compose file; may be given more than once', collect)
     .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
 }

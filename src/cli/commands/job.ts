@@ -10,7 +10,7 @@ import { type JobSummary, type ListedRun, listJobs, listRuns } from '#ops/jobs/l
 import { followJobOutput, type OutputEvent, type OutputQuery, readJobOutput, type RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#ops/jobs/progress.ts';
 import { runJob, stopRun, waitRun } from '#ops/jobs/runs.ts';
-import { type Action, idArgument, waitFlag } from '#cli/command.ts';
+import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
 import { follow, printChange, printEvent, printResult, progressContext } from '#cli/output/result.ts';
@@ -33,7 +33,7 @@ export function addJobCommands(program: Command, action: Action): void {
     .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
       parseDuration(text, '--wait'),
     )
-    .action(action((context, name, { detach, wait }) => start(context, name, detach, wait)));
+    .action(onService(action)((context, name, { detach, wait }) => start(context, name, detach, wait)));
   job
     .command('list')
     .description('list all jobs, or the runs of one job')
@@ -44,7 +44,7 @@ export function addJobCommands(program: Command, action: Action): void {
     .description('print the last output of a run, or of the newest run of a job')
     .option('--task <number>', 'print only the output of this task', wholeNumber)
     .option('-f, --follow', 'also print new output, until the run has ended', false)
-    .action(action((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task })));
+    .action(onService(action)((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task })));
   job
     .command('stop <run>')
     .description('stop a run')

@@ -2,17 +2,18 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Changed } from '#ops/records/change.ts';
-import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from '#ops/rollouts.ts';
+import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, type Undone, undoRollout } from '#ops/rollouts.ts';
 import { waitServices } from '#ops/wait/services.ts';
-import { type Action, idArgument, waitFlag } from '#cli/command.ts';
+import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
-import { printChange, printResult, printsData } from '#cli/output/result.ts';
+import { printResult, printsData } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
 
-export function addRolloutCommands(program: Command, action: Action): void {
+export function addRolloutCommands(program: Command, anyAction: Action): void {
+  const action = onService(anyAction);
   const rollout = program.command('rollout').description('show and control rollouts');
   const command = (name: string, description: string) =>
     rollout.command(name).description(description).addArgument(idArgument('service', '<service>'));
@@ -50,21 +51,37 @@ function waitFor(context: Context, service: string, modRevision: number, timeout
   return showWait(context, waitServices(context, { targets: [{ service, modRevision }], timeoutMs }), timeoutMs);
 }
 
-async function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
-  printChange(context, result, texts);
-  return waitMs === undefined ? exitCodes.done : waitFor(context, result.id, result.mod_revision, waitMs);
+/** Prints one line for each changed service, and waits for them all if `timeoutMs` is given. */
+export async function finishChanges<R extends Changed>(
+  context: Context,
+  result: R | R[],
+  describe: (one: R) => string,
+  timeoutMs?: number,
+): Promise<number> {
+  const all = Array.isArray(result) ? result : [result];
+  printResult(context, result, () => context.terminal.out(all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join('')));
+  if (timeoutMs === undefined) return exitCodes.done;
+  const targets = all.map(({ id, mod_revision: modRevision }) => ({ service: id, modRevision }));
+  return showWait(context, waitServices(context, { targets, timeoutMs }), timeoutMs);
+}
+
+function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
+  return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
 }
 
 async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
   const result = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
     undoRollout(context, { service, toRevision, ...consent }),
   );
-  const { grant, target, resumed } = result;
-  const ofGrant = grant ? `\ngrant/${service} ${grant}` : '';
+  return finishChanges(context, result, describeUndone, waitMs);
+}
+
+/** The text after the name of the service. */
+export function describeUndone({ changed, grant, id, resumed, target }: Undone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
+  if (!changed) return `is at ${about} already`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
-  const done = `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}${ofGrant}`;
-  return finish(context, result, { done, already: `is at ${about} already` }, waitMs);
+  return `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}${grant ? `\ngrant/${id} ${grant}` : ''}`;
 }
 
 async function history(context: Context, service: string): Promise<number> {

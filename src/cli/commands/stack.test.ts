@@ -125,7 +125,8 @@ test('while a registry does not answer, services keep the ports that their image
   const [before] = await list<Service>(context, 'service');
   assert.equal(await deploy(context, yaml('2')), 0);
   assert.match(context.printed.err, /could not read the ports of 127.0.0.1:1\/db:2, so it keeps 5432, 9187/);
-  assert.deepEqual(await list<Service>(context, 'service'), [{ ...before, run: { image: '127.0.0.1:1/db:2' } }]);
+  const [{ last_update: _update, ...updated } = assert.fail()] = await list<Service>(context, 'service');
+  assert.deepEqual(updated, { ...before, run: { image: '127.0.0.1:1/db:2' } });
 });
 
 test('a service of the same name that belongs to another stack or to none is never changed', async () => {

@@ -17,10 +17,11 @@ import { exitCodeOf, printPreview } from '#cli/output/written.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from './delete.ts';
 import { printFailedOutput } from './logs/last-output.ts';
+import { addStackControl } from './stack-control.ts';
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
 export function addStackCommands(program: Command, action: Action, env: Environment): void {
-  const stacks = program.command('stack').description('deploy compose files, and show and delete what they started');
+  const stacks = program.command('stack').description('deploy compose files, and manage what they started');
   composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
@@ -42,6 +43,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .command('status <stack>')
     .description('show the services of a stack, and what they wait for')
     .action(action((context, stack) => status(context, stack)));
+  addStackControl(stacks, action);
   stacks
     .command('delete <stack>')
     .description('stop and delete the services of a stack; the data in their volumes stays')
@@ -89,7 +91,10 @@ async function deploy(context: Context, input: DeployInput, flags: GrantFlags, t
   return ended;
 }
 
-const toneOf = { ready: 'good', succeeded: 'good', waiting: 'warn', failed: 'bad' } as const satisfies Record<string, Tone>;
+const toneOf = { ready: 'good', succeeded: 'good', stopped: 'warn', waiting: 'warn', failed: 'bad' } as const satisfies Record<
+  string,
+  Tone
+>;
 
 async function list(context: Context): Promise<number> {
   const { terminal } = context;

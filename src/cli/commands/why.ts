@@ -7,6 +7,7 @@ import { parseTimestamp } from '#model/time.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
 import { listRecords } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
+import { completeName } from '#ops/records/short-names.ts';
 import { explainSubject } from '#ops/why.ts';
 import type { Explanation, Obstacle, Step } from '#plan/why/parts.ts';
 import type { Action } from '#cli/command.ts';
@@ -21,7 +22,7 @@ export function addWhyCommand(program: Command, action: Action): void {
   program
     .command('why <subject...>')
     .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
-    .action(action((context, words) => why(context, words.join('/'))));
+    .action(action(async (context, words) => why(context, await completeName(context, { name: words.join('/'), orNode: true }))));
 }
 
 async function why(context: Context, subject: string): Promise<number> {

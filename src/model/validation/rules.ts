@@ -106,7 +106,18 @@ function checkExtraPorts(service: Service, refuse: Refuse): void {
   refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
 }
 
-const serviceOnly = ['replicas', 'routes', 'update', 'health', 'disconnect', 'restart', 'pre_stop', 'extra_ports'] as const;
+const serviceOnly = [
+  'replicas',
+  'stopped',
+  'last_update',
+  'routes',
+  'update',
+  'health',
+  'disconnect',
+  'restart',
+  'pre_stop',
+  'extra_ports',
+] as const;
 
 /** A job has no replicas, receives no calls and is not replaced while it runs. A service has no runs. */
 function checkJob(service: Service, refuse: Refuse): void {

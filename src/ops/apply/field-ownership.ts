@@ -173,11 +173,12 @@ function takeDrain(desired: Fields, current: Fields | undefined, notes: string[]
   notes.push('$.state: draining becomes $.intent: draining, because $.state belongs to the controller');
 }
 
-/** Keeps the values that `rollout pause` and `rollout restart` wrote, unless the document sets them. */
+/** Keeps the values that `rollout pause`, `rollout restart` and `stack deploy` wrote, unless the document sets them. */
 function keepRollout(desired: Fields, current: Fields): void {
-  // Jobs have neither field.
+  // Jobs have none of these fields.
   if (desired['kind'] === 'job') return;
-  if (desired['restart'] === undefined && current['restart'] !== undefined) desired['restart'] = current['restart'];
+  for (const name of ['restart', 'last_update'])
+    if (desired[name] === undefined && current[name] !== undefined) desired[name] = current[name];
   const update = desired['update'] as Fields | undefined;
   const paused = (current['update'] as Fields | undefined)?.['paused'];
   if (update?.['paused'] === undefined && paused !== undefined) desired['update'] = { ...update, paused };

@@ -47,6 +47,14 @@ export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): Rec
   throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
 }
 
+/** Throws `invalid_record` if a changed record is invalid. */
+export function checkChange(kind: Kind, ids: readonly string[], next: AnyRecord): void {
+  const checked = validateRecord(kind, next, { unknownFields: 'keep' });
+  if (checked.ok) return;
+  const problems = checked.problems.map(({ path, message }) => `${path} ${message}`).join('; ');
+  throw new PhotonError('invalid_record', `this change would make the record invalid: ${problems}`, { where: nameOf(kind, ids) });
+}
+
 /** Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as `write`. */
 export async function changeRecord<K extends Kind>(
   context: OpContext,
@@ -55,7 +63,6 @@ export async function changeRecord<K extends Kind>(
   change: (record: RecordByKind[K]) => RecordByKind[K],
   write: UpdateOptions['write'] = (one, text) => commitChange(context, one, text),
 ): Promise<Changed> {
-  const name = nameOf(kind, ids);
   const all = await listKind(context, kind);
   const key = keyOf(context.clusterId, kind, ...ids);
   const { before, changed, revision } = await updateRecord(
@@ -67,11 +74,7 @@ export async function changeRecord<K extends Kind>(
       const current = validOf(parsed, kind, ids).record;
       const next: AnyRecord = change(current);
       if (sameJson(current, next)) return { keep: true };
-      const checked = validateRecord(kind, next, { unknownFields: 'keep' });
-      if (!checked.ok) {
-        const problems = checked.problems.map(({ path, message }) => `${path} ${message}`).join('; ');
-        throw new PhotonError('invalid_record', `this change would make the record invalid: ${problems}`, { where: name });
-      }
+      checkChange(kind, ids, next);
       return { put: encodeRecord(next), ...(kv.lease !== '0' && { lease: kv.lease }) };
     },
     { write },

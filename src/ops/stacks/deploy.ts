@@ -3,6 +3,7 @@
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/count.ts';
+import { revisionOf } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
@@ -20,9 +21,11 @@ import { deleteFound } from '#ops/records/delete.ts';
 import { nameOf, parseWholeIds } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, type Found, listKind, readOne } from '#ops/records/read.ts';
 import { isComplete, type Written } from '#ops/records/written.ts';
+import { currentRevision } from '#ops/rollouts.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
+import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { convertRecords } from './convert.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -68,7 +71,7 @@ export async function* deployStack(context: OpContext, input: DeployInput): Asyn
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   yield { type: 'planned', changes: changes.map(plannedOf) };
-  const written = yield* write(context, changes, options, grants);
+  const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
   const prune = input.prune === true;
   if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
@@ -77,6 +80,21 @@ export async function* deployStack(context: OpContext, input: DeployInput): Asyn
   const records = await Promise.all(found.map((one) => deleteFound(context, one)));
   yield { type: 'deleted', records };
   return [...written, ...records];
+}
+
+/** Notes in each service that gets another revision what `stack rollback` returns it to. */
+function withLastUpdate(context: OpContext, changes: readonly Change[], present: readonly Service[]): Promise<Change[]> {
+  const number = lastUpdateOf(present) + 1;
+  const noted = async (change: Change): Promise<Change> => {
+    const [before, after] = [change.base as Service | undefined, change.record as Service];
+    if (!isService(change) || isJob(change) || !before || !change.isValid || revisionOf(before) === revisionOf(after)) return change;
+    const previous = await currentRevision(context, before);
+    if (previous === undefined) return change;
+    const update = { last_update: { number, previous_revision: previous } };
+    const manifest = { ...change.manifest, record: { ...(change.manifest.record as Service), ...update } };
+    return { ...change, manifest, record: { ...after, ...update } };
+  };
+  return Promise.all(changes.map(noted));
 }
 
 function grantOptionsOf(input: DeployInput, left: Leftovers): GrantOptions {

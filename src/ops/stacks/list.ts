@@ -10,7 +10,7 @@ export interface StackSummary {
   /** The number of services that are ready, and of jobs that have succeeded. */
   ready: number;
   services: number;
-  state: 'ready' | 'waiting' | 'failed';
+  state: 'ready' | 'stopped' | 'waiting' | 'failed';
 }
 
 /** All stacks that have a service. Throws `invalid_argument` if the cluster does not exist. */
@@ -25,7 +25,7 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
 
 /** The state of the service that most needs attention. */
 function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
-  return (['failed', 'waiting'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
+  return (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
 }
 
 /** The services of a stack, and what they wait for. Throws `not_found`. */

@@ -32,7 +32,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s job.parallelism job.retries job.deadline_s
-      job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s`,
+      job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s
+      stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {
     // The controller checks the grant before each task: `src/plan/cluster/services/grants.test.ts`.

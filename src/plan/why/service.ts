@@ -104,6 +104,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   }
   const replicas = replicasOf(service);
   const lines = [`${replicas} ${replicas === 1 ? 'instance' : 'instances'} of ${what}, driver ${run.driver}`];
+  if (service.stopped) lines.push('stopped until stack start');
   if (updateOf(service).paused) lines.push('rollouts paused');
   if (service.after?.length) lines.push(`starts after ${service.after.join(', ')}`);
   return lines;

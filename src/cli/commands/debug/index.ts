@@ -7,7 +7,7 @@ import { createWebSocketStream, type WebSocket } from 'ws';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
 import { findDebugInstance, withDebugChannel } from '#ops/agents/debug.ts';
-import type { Action } from '#cli/command.ts';
+import { type Action, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import type { Environment } from '#cli/options.ts';
 
@@ -27,7 +27,7 @@ export function addDebugCommand(program: Command, action: Action, { env, streams
     .showHelpAfterError('(if COMMAND has options, write -- before it: photoncloud-ctl debug INSTANCE -- ls -l)')
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
     .action(
-      action((context, instance, command, { image }) => {
+      onService(action)((context, instance, command, { image }) => {
         const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
         const isTerminal = streams.stdin.isTTY === true && streams.stdout.isTTY === true;
         const terminal = { ...sizeOf(streams), type: env['TERM'] || 'xterm' };

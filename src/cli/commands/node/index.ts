@@ -1,9 +1,10 @@
 // Command line definitions of `node`, and the commands that drain and remove nodes.
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
 import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
 import { cordonNode, type DrainStarted, drainNode, resumeNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
+import { labelNode } from '#ops/nodes/labels.ts';
 import type { Wait } from '#ops/wait/rows.ts';
 import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
@@ -27,6 +28,9 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
   addJoinCommands(parent, action, join);
   const command = (name: string, description: string) =>
     parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
+  command('label', 'set labels of a node with NAME=VALUE, and remove them with NAME-')
+    .argument('<labels...>')
+    .action(action((context, node, words) => label(context, node, words)));
   command('cordon', 'keep new instances away from a node; running ones stay').action(
     action(async (context, node) => {
       printChange(context, await cordonNode(context, { node }), {
@@ -62,6 +66,17 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
         return exitCodes.done;
       }),
     );
+}
+
+async function label(context: Context, node: string, words: readonly string[]): Promise<number> {
+  const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
+  const others = words.filter((word) => !word.includes('='));
+  const unclear = others.find((word) => !word.endsWith('-'));
+  if (unclear !== undefined)
+    throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, { expected: 'NAME=VALUE, or NAME- to remove it' });
+  const result = await labelNode(context, { node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
+  printChange(context, result, { done: 'labelled', already: 'has these labels already' });
+  return exitCodes.done;
 }
 
 const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;

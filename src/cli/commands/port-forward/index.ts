@@ -4,7 +4,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { whenAborted } from '#ops/agents/context.ts';
 import { findTunnelDestination, withTunnels } from '#ops/agents/tunnels.ts';
-import type { Action } from '#cli/command.ts';
+import { type Action, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 import { Forwarder } from './forwarder.ts';
@@ -17,7 +17,9 @@ export function addPortForwardCommand(program: Command, action: Action): void {
       'reach SERVICE or INSTANCE at ports of this machine, until interrupted: LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL at any free port',
     )
     .action(
-      action((context, subject, ports) => portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts))),
+      onService(action)((context, subject, ports) =>
+        portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),
+      ),
     );
 }
 

@@ -28,6 +28,7 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.listPendingMachines(context, {})).length, 2);
 
   for (const id of ['', 'a/b']) await assert.rejects(ops.cordonNode(context, { node: id }), invalid);
+  assert.equal((await ops.labelNode(context, { node, set: { zone: 'a' }, remove: [] })).changed, true);
   assert.equal((await ops.cordonNode(context, { node })).changed, true);
   assert.equal((await ops.uncordonNode(context, { node })).changed, true);
   const suspension = { type: 'suspended', reason: 'suspended', message: 'it wrote too much', since };

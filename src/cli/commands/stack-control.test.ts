@@ -1,0 +1,132 @@
+// The verbs for stacks and their services in a simulated store, whose controller is this test.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { replicasOf } from '#model/defaults.ts';
+import { revisionOf } from '#model/digest.ts';
+import type { Node, Service } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+import { specOf } from '#plan/cluster/services/assignments.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'photoncloud-verbs-'));
+after(() => rmSync(directory, { recursive: true }));
+const since = '2026-01-01T00:00:00Z';
+
+async function services(context: TestContext): Promise<Service[]> {
+  return (await context.store.list(prefixOf('demo', 'service'))).kvs.map(({ value }) => JSON.parse(value) as Service);
+}
+
+/** Of `shop-db` and `shop-web`. */
+async function both<T>(context: TestContext, read: (service: Service) => T): Promise<T[]> {
+  return (await services(context)).filter(({ name }) => ['shop-db', 'shop-web'].includes(name)).map(read);
+}
+
+/** Deploys a stack, and records its revisions. */
+async function deploy(context: TestContext, { db = 1, web = 1, stack = 'shop' } = {}): Promise<void> {
+  const file = join(directory, 'compose.yaml');
+  const needs = 'depends_on: { setup: { condition: service_completed_successfully } }';
+  const lines = [
+    `web: { image: "web:${web}", expose: [80], scale: 2, ${needs} }`,
+    `db: { image: "db:${db}", expose: [5432] }`,
+    'setup: { image: setup }',
+  ];
+  writeFileSync(file, `services: { ${lines.join()} }`);
+  assert.equal(await ctl(context, 'stack', 'deploy', stack, '-c', file), 0, context.printed.err);
+  for (const service of await services(context)) {
+    const revision = revisionOf(service) ?? '';
+    const record = { service: service.name, revision, created_at: since, spec: specOf(service) };
+    await putAs(context, keyOf('demo', 'revision', service.name, revision), record);
+  }
+  context.printed.out = '';
+}
+
+async function shop(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
+  const context = testContext(options);
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: since });
+  await deploy(context);
+  return context;
+}
+
+test('a stopped stack has no replicas, and gets its previous ones with start, restart and the next deployment', async () => {
+  const context = await shop();
+  const again = [() => ctl(context, 'stack', 'start', 'shop'), () => ctl(context, 'stack', 'restart', 'shop'), () => deploy(context)];
+  for (const start of again) {
+    await ctl(context, 'stack', 'stop', 'shop');
+    assert.deepEqual(await both(context, replicasOf), [0, 0]);
+    await start();
+    assert.deepEqual(await both(context, replicasOf), [1, 2]);
+  }
+  await ctl(context, 'stack', 'stop', 'shop', 'db');
+  assert.deepEqual([context.printed.out, await both(context, replicasOf)], ['service/shop-db stopping\n', [0, 2]]);
+  await assert.rejects(ctl(context, 'stack', 'stop', 'shop', 'web', 'cache'), /the stack shop has no service cache/);
+  await assert.rejects(ctl(context, 'stack', 'stop', 'shop', 'web', 'setup'), /is a job/);
+  assert.deepEqual(await both(context, replicasOf), [0, 2]);
+});
+
+test('if one rollout of a stack is paused, restart changes no service', async () => {
+  const context = await shop();
+  await ctl(context, 'rollout', 'pause', 'web');
+  await assert.rejects(ctl(context, 'stack', 'restart', 'shop'), { code: 'conflict' });
+  await ctl(context, 'stack', 'restart', 'shop', 'db');
+  assert.deepEqual(await both(context, ({ restart }) => restart), [1, undefined]);
+});
+
+test('rollback undoes only the last deployment that updated a service, and only once', async () => {
+  const context = await shop();
+  await assert.rejects(ctl(context, 'stack', 'rollback', 'shop'), /no deployment has changed a revision/);
+  await deploy(context, { db: 2 });
+  await deploy(context, { db: 2, web: 2 });
+  await deploy(context, { db: 2, web: 2 });
+  await ctl(context, 'stack', 'restart', 'shop');
+  for (const text of [/shop-web returns to .*web:1/, /shop-web is at .*web:1 already/]) {
+    await ctl(context, 'stack', 'rollback', 'shop');
+    assert.match(context.printed.out, text);
+    assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);
+  }
+});
+
+test('scale changes all services or none', async () => {
+  const context = await shop();
+  for (const other of ['setup=2', 'db=10001']) await assert.rejects(ctl(context, 'scale', 'web=5', other), { exitCode: 2 });
+  await assert.rejects(ctl(context, 'scale', 'web=5', 'db'), /Expected SERVICE=NUMBER/);
+  assert.deepEqual(await both(context, replicasOf), [1, 2]);
+  await ctl(context, 'scale', 'web=5', 'service/shop-db=1');
+  assert.equal(context.printed.out, 'service/shop-web scaled to 5\nservice/shop-db is already at 1\n');
+  assert.deepEqual(await both(context, replicasOf), [1, 5]);
+});
+
+test('a short name must be unique, yields to a whole name, and deletes nothing', async () => {
+  const context = await shop();
+  await assert.rejects(ctl(context, 'delete', 'service', 'db'), { code: 'not_found' });
+  await deploy(context, { stack: 'blog' });
+  await assert.rejects(ctl(context, 'scale', 'db=0'), { code: 'invalid_argument', expected: 'one of blog-db, shop-db' });
+  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'db' } });
+  await ctl(context, 'scale', 'db=0');
+  assert.equal(context.printed.out, 'service/db scaled to 0\n');
+});
+
+test('stack logs merges the output of a stack, and logs takes a short name', async () => {
+  const logs = { 'shop-db-0': () => [[lineAt(2, 'query')]], 'shop-web-0': () => [[lineAt(1, 'request')]] };
+  const context = await shop({ openAgents: new MemoryAgents({ n1: { logs } }).openAgents });
+  for (const service of ['shop-db', 'shop-web']) {
+    const instance = { service, instance_id: `${service}-0`, node_id: 'n1', ip: '10.0.0.1', port: 80, state: 'ready' };
+    await putAs(context, keyOf('demo', 'instance', service, instance.instance_id), instance);
+  }
+  await settle(context, ctl(context, 'stack', 'logs', 'shop'));
+  await settle(context, ctl(context, 'logs', '-t', 'db'));
+  assert.equal(context.printed.out, 'shop-web-0 | request\nshop-db-0  | query\nshop-db-0 | 1970-01-01T00:00:00.002Z query\n');
+});
+
+test('node label sets and removes labels, and keeps the others', async () => {
+  const context = testContext();
+  const key = keyOf('demo', 'node', 'n1');
+  await putAs(context, key, { node_id: 'n1', ip: '10.0.0.1', labels: { zone: 'a', disk: 'ssd' } });
+  await ctl(context, 'node', 'label', 'n1', 'rack=7', 'disk-');
+  for (const word of ['zone', '=c']) await assert.rejects(ctl(context, 'node', 'label', 'n1', 'rack=8', word), { exitCode: 2 });
+  assert.deepEqual((JSON.parse((await context.store.get(key)).kv?.value ?? '') as Node).labels, { zone: 'a', rack: '7' });
+});

@@ -1,0 +1,105 @@
+// Stops, starts, restarts and rolls back the services of a stack. Jobs stay as they are.
+// Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
+import { updateOf } from '#model/defaults.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import type { OpContext } from '#ops/context.ts';
+import { checkGranted, confirmedGrants } from '#ops/grants/plan.ts';
+import type { Consent } from '#ops/grants/requests.ts';
+import { type Changed, changeRecord } from '#ops/records/change.ts';
+import { entryOf } from '#ops/records/read.ts';
+import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
+import { rollbackTargets } from '#plan/stacks/rollback.ts';
+import { servicesNamed } from '#plan/stacks/short-names.ts';
+import type { MessageEvent } from './events.ts';
+import { findStack } from './records.ts';
+
+/** A stack, or some of its services. */
+export interface StackPart {
+  stack: string;
+  /** Whole or short names. Default: all. */
+  services?: readonly string[];
+}
+
+/** The records of these services and jobs. */
+export async function* selectServices(context: OpContext, { services = [], stack }: StackPart): AsyncGenerator<MessageEvent, Service[]> {
+  const all = (yield* findStack(context, stack)).services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
+  const named = services.flatMap((name) => {
+    const found = servicesNamed(all, name);
+    if (found.length > 0) return found;
+    throw new PhotonError('not_found', `the stack ${stack} has no service ${name}`, {
+      expected: `one of ${all.map((one) => one.name.slice(stack.length + 1)).join(', ')}`,
+    });
+  });
+  return services.length === 0 ? all : [...new Set(named)];
+}
+
+/** Those with permanent instances. Throws `invalid_argument` if another one is named. */
+async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
+  const selected = yield* selectServices(context, part);
+  const others = selected.filter(({ kind, run }) => !run || kind === 'job');
+  const [other] = others;
+  if (!other || !part.services?.length) return selected.filter((one) => !others.includes(one));
+  throw new PhotonError('invalid_argument', other.run ? 'is a job' : 'has no run', {
+    where: `service/${other.name}`,
+    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}` }),
+  });
+}
+
+async function inOrder<T, R>(items: readonly T[], change: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (const item of items) results.push(await change(item));
+  return results;
+}
+
+/** Ends the instances. The services keep their `replicas` and their data. */
+export async function* stopStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
+  const services = yield* selectPermanent(context, part);
+  return await inOrder(services, ({ name }) => changeRecord(context, 'service', [name], (service) => ({ ...service, stopped: true })));
+}
+
+function start(context: OpContext, name: string): Promise<Changed> {
+  return changeRecord(context, 'service', [name], ({ stopped: _stopped, ...service }) => service);
+}
+
+/** Ends a stop. Throws `GrantNeeded`. */
+export async function* startStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
+  const services = yield* selectPermanent(context, part);
+  for (const service of services) await checkGranted(context, service);
+  return await inOrder(services, ({ name }) => start(context, name));
+}
+
+/** Replaces all instances in rollouts, and starts stopped services. Throws as `restartService`. */
+export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
+  const services = yield* selectPermanent(context, part);
+  for (const service of services) {
+    if (updateOf(service).paused) throw pausedError(service.name);
+    await checkGranted(context, service);
+  }
+  return await inOrder(services, async ({ name, stopped }) => {
+    const restarted = await restartService(context, { service: name });
+    return stopped ? start(context, name) : restarted;
+  });
+}
+
+/** Returns the services that the last update changed to their revisions before it. Throws as `undoRollout`. */
+export async function* rollbackStack(
+  context: OpContext,
+  { stack, ...consent }: { stack: string } & Consent,
+): AsyncGenerator<MessageEvent, Undone[]> {
+  const targets = rollbackTargets(yield* selectPermanent(context, { stack }));
+  if (targets.length === 0)
+    throw new PhotonError('not_found', `no deployment has changed a revision of the stack ${stack}`, {
+      next: 'To return one service to its previous revision: photoncloud-ctl rollout undo SERVICE',
+    });
+  const subjects = await inOrder(targets, async ({ revision, service }) => {
+    const target = undoTarget(service, await rolloutHistory(context, { service: service.name }), undefined, revision);
+    const key = keyOf(context.clusterId, 'service', service.name);
+    return { kind: 'service', key, record: withRevision(service, target), before: service } as const;
+  });
+  await confirmedGrants(context, subjects, { ...consent, isUndo: true });
+  return await inOrder(targets, ({ revision, service }) =>
+    undoRollout(context, { ...consent, service: service.name, toRevision: revision }),
+  );
+}

@@ -9,9 +9,15 @@ const othersMayRead = 0o077;
 /** Linux passes no larger environment to a program. */
 const mostBytes = 2_097_152;
 
-/** Refuses a file that is not regular, and a file with permissions for group or others. */
-export function checkPrivate({ real, stats }: OpenPath, field: string): void {
+/** Refuses a directory, a socket and the like. */
+export function checkRegular({ real, stats }: OpenPath, field: string): void {
   if (!stats.isFile()) throw new PhotonError('process_failed', `${field} is not a regular file`, { where: real });
+}
+
+/** Refuses a file that is not regular, and a file with permissions for group or others. */
+function checkPrivate(found: OpenPath, field: string): void {
+  const { real, stats } = found;
+  checkRegular(found, field);
   if ((stats.mode & othersMayRead) === 0) return;
   throw new PhotonError('process_failed', `${field} has mode 0${(stats.mode & 0o777).toString(8)}`, {
     where: real,

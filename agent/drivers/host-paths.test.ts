@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, linkSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
-import { symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import { readdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -119,4 +119,20 @@ test('a device counts only under the name that the kernel gives it', async () =>
   const stats = statSync('/dev/null');
   const names = ['/dev/null', '/dev/dri/card0', '/dev/net/tun', '/srv/app/null'];
   assert.deepEqual(await Promise.all(names.map((real) => isRealDevice({ real, stats }))), [true, false, false, false]);
+});
+
+test('a missing directory is created with its parents, but not behind an untrusted link or beyond the ceiling', async () => {
+  const { app, host } = machine();
+  const create = (path: string, ceiling?: Ceiling, kind: PathUse['kind'] = 'write') =>
+    withHostPath({ kind, path, field: 'volumes', creates: true }, ceiling, ({ stats }) => Promise.resolve(stats.isDirectory()));
+  symlinkSync(host, join(app, 'link'));
+  symlinkSync(join(host, 'new'), join(app, 'dangling'));
+  await assert.rejects(create(join(app, 'link/new')), /is a symbolic link/);
+  await assert.rejects(create(join(app, 'dangling')), /is a symbolic link/);
+  await assert.rejects(create(join(host, 'new/below'), [`write:${app}`]), { code: 'policy_refused' });
+  await assert.rejects(create(join(host, 'new'), [`read:${host}`], 'read'), { code: 'policy_refused' });
+  await assert.rejects(create(join(host, 'new/app.sock')), /does not exist/);
+  await assert.rejects(found(join(host, 'new')), /does not exist/);
+  assert.deepEqual(readdirSync(host), ['env']);
+  assert.equal(await create(join(app, 'new/below'), [`write:${app}/new/below`]), true);
 });

@@ -2,12 +2,13 @@
 // Guarantees: each step starts at the open directory of the previous one, and the kernel follows no link. The caller gets the file that was
 // checked, whatever its name leads to later. Opening reads nothing and never waits, also not for a FIFO.
 import { constants, type Stats } from 'node:fs';
-import { type FileHandle, open, readFile, readlink, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readFile, readlink, realpath, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Directory, isSystemDirectory, mayFollow } from '#plan/access/links.ts';
+import { mayCreate, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import { refused } from '#agent/policy.ts';
 
@@ -20,6 +21,8 @@ export interface PathUse {
   path: string;
   /** The field of `run` that names it, for messages. */
   field: string;
+  /** Creates a missing path as a directory, as Docker does. */
+  creates?: boolean;
 }
 
 /** An open file, directory, socket or device. */
@@ -45,7 +48,7 @@ const othersMayWrite = 0o022;
 export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (found: OpenPath) => Promise<T>): Promise<T> {
   const handles: FileHandle[] = [];
   try {
-    const found = await walk(asked, handles).catch((error: Error) => {
+    const found = await walk(asked, ceiling, handles).catch((error: Error) => {
       throw error instanceof PhotonError ? error : unreadable(asked, error);
     });
     await checkCeiling(asked, found.real, ceiling);
@@ -55,7 +58,7 @@ export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (fo
   }
 }
 
-async function walk(asked: PathUse, handles: FileHandle[]): Promise<OpenPath> {
+async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Promise<OpenPath> {
   const step = async (path: string, real: string): Promise<Omit<OpenPath, 'isFixed'>> => {
     const flags = withoutContent | constants.O_NOFOLLOW;
     // Only with O_DIRECTORY does the kernel mount a file system that is mounted on demand.
@@ -69,9 +72,15 @@ async function walk(asked: PathUse, handles: FileHandle[]): Promise<OpenPath> {
     const directory = directoryOf(at);
     isFixed &&= isSystemDirectory(directory);
     isClosed &&= directory.isClosed;
-    const next = await step(`${at.held}/${name}`, join(at.real, name));
+    const [held, real] = [`${at.held}/${name}`, join(at.real, name)];
+    const whole = join(real, ...names);
+    const next = await step(held, real).catch(async (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT' || !asked.creates || !mayCreate(asked.path, whole)) throw error;
+      await createDirectory(asked, ceiling, held, whole);
+      return step(held, real);
+    });
     if (next.stats.isSymbolicLink()) {
-      const target = resolve(at.real, await readlink(`${at.held}/${name}`));
+      const target = resolve(at.real, await readlink(held));
       const isHonest = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
       if (!isHonest) throw untrustedLink(asked, next.real, join(target, ...names));
       if (++links > mostLinks) throw new Error('too many symbolic links');
@@ -80,6 +89,28 @@ async function walk(asked: PathUse, handles: FileHandle[]): Promise<OpenPath> {
   }
   if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(asked, at);
   return { ...at, isFixed };
+}
+
+/** Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile. */
+async function createDirectory({ field, path }: PathUse, ceiling: Ceiling, held: string, whole: string): Promise<void> {
+  await checkCeiling({ kind: 'write', path, field }, whole, ceiling);
+  const listed = await readFile('/etc/fstab', 'utf8').catch((error: NodeJS.ErrnoException) =>
+    error.code === 'ENOENT' ? '' : Promise.reject(error),
+  );
+  const expected = await Promise.all(mountPointsIn(listed).map((point) => realpath(point).catch(() => point)));
+  const mounted = mountPointsIn(await readFile('/proc/self/mounts', 'utf8'));
+  const point = unmountedAbove([normalizePath(path), whole], expected, mounted);
+  if (point !== undefined)
+    throw new PhotonError('process_failed', `${field}: ${path} is missing, and ${point} of /etc/fstab is not mounted`, {
+      next: `Mount it on the node: mount ${point}`,
+    });
+  await mkdir(held, { mode: 0o755 }).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'EEXIST') return;
+    throw new PhotonError('process_failed', `${field}: could not create ${path}: ${cause.message.split(',')[0]}`, {
+      next: `Create it on the node, or correct run.${field}`,
+      cause,
+    });
+  });
 }
 
 function namesOf(path: string): string[] {

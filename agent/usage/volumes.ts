@@ -1,6 +1,6 @@
 // The volumes of this node: those that its agent has created, and those that its instances use.
 // Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
-import { mountedVolumes, shareableVolumes } from '#model/defaults.ts';
+import { mountedVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
@@ -37,7 +37,9 @@ export class NodeVolumes implements Part {
     const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
     this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
     const expected = work.map(({ assignment }) => assignment).filter(({ desired }) => desired === 'running');
-    this.#expected = new Map(expected.flatMap(({ instance_id: id, run }) => mountedVolumes(run).map((source) => [source, id] as const)));
+    this.#expected = new Map(
+      expected.flatMap(({ instance_id: id, run, slot }) => mountedVolumes(runOfSlot(run, slot)).map((source) => [source, id] as const)),
+    );
   }
 
   async list(): Promise<NodeVolume[]> {

@@ -1,5 +1,5 @@
-// Collects compose files, and the files and variables that they use, from this machine. Only for ports that no file names, asks this
-// machine's Docker and the registries.
+// Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
+// registries what the images declare.
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
@@ -8,7 +8,7 @@ import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/errors.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { RegistryClient } from '#registry/client.ts';
-import { exposedPortsIn } from '#registry/protocol.ts';
+import { exposedPortsIn, volumesIn } from '#registry/protocol.ts';
 import type { Environment } from './options.ts';
 
 /** The options that name compose files, as Docker Compose has them. */
@@ -27,7 +27,9 @@ export function readLocal(path: string): FoundFile | undefined {
   if (found === 'unreadable') return { kind: 'other' };
   if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
   const text = found.size <= largestFile ? readText(path) : undefined;
-  return { kind: 'file', isExecutable: (found.mode & 0o111) !== 0, ...(text !== undefined && { text }) };
+  const { gid, mode, uid } = found;
+  const restricted = (mode & 0o004) === 0 && { restricted: { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` } };
+  return { kind: 'file', isExecutable: (mode & 0o111) !== 0, ...restricted, ...(text !== undefined && { text }) };
 }
 
 /** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
@@ -57,14 +59,14 @@ function usualFiles(named: string | undefined): string[] {
 }
 
 /** Undefined if this machine's Docker does not have the image, or does not answer. */
-async function localPorts(
+async function localConfiguration(
   image: string,
   { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
-): Promise<number[] | undefined> {
+): Promise<string | undefined> {
   if (!host.startsWith('unix://')) return undefined;
   const request = { socketPath: host.slice('unix://'.length), path: `/images/${image}/json`, headers: { host: 'docker' } };
   const answer = await exchange(request, { timeoutMs: 5000, largestAnswer: 4_000_000 }).catch(() => undefined);
-  return answer?.status === 200 ? exposedPortsIn(answer.text) : undefined;
+  return answer?.status === 200 ? answer.text : undefined;
 }
 
 /** Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems. */
@@ -75,11 +77,17 @@ export async function collectBundle(
 ): Promise<ComposeBundle> {
   const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
-  const { bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  const { allImages, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
   const registries = new RegistryClient();
-  const answers = images.map(async (image) => {
-    const ports = (await localPorts(image, env)) ?? registries.exposedPortsOf(image).catch(({ message }: Error) => ({ error: message }));
-    return [image, await ports] as const;
-  });
-  return { ...bundle, image_ports: Object.fromEntries(await Promise.all(answers)) };
+  const answers = await Promise.all(
+    allImages.map(async (image) => {
+      const text = (await localConfiguration(image, env)) ?? registries.configurationOf(image);
+      return [image, await Promise.resolve(text).catch(({ message }: Error) => ({ error: message }))] as const;
+    }),
+  );
+  const declared = <T>(names: readonly string[], read: (text: string) => T): Record<string, T | { error: string }> =>
+    Object.fromEntries(
+      answers.filter(([image]) => names.includes(image)).map(([image, text]) => [image, typeof text === 'string' ? read(text) : text]),
+    );
+  return { ...bundle, image_ports: declared(images, exposedPortsIn), image_volumes: declared(allImages, volumesIn) };
 }

@@ -57,7 +57,7 @@ test('a bundle that went through JSON is converted without a disk', () => {
     image: 'web:2',
     env: { BY: 'anna', TOWN: 'Bonn' },
     files: [{ path: '/run.sh', content: '#!/bin/sh', mode: '0555' }],
-    volumes: [{ source: '/srv/private.key', target: '/key', read_only: true }],
+    volumes: [{ source: '/srv/private.key', target: '/key', read_only: true, must_exist: true }],
   });
 });
 

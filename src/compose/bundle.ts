@@ -24,9 +24,11 @@ export interface ComposeBundle {
   /** They have precedence over env files. */
   variables: Record<string, string>;
   /** By absolute path. A path without an entry does not exist. */
-  files: Record<string, { kind: FoundFile['kind']; text?: string; executable?: boolean }>;
+  files: Record<string, Pick<FoundFile, 'kind' | 'text' | 'restricted'> & { executable?: boolean }>;
   /** The ports that images declare, or why they could not be read. Needed only if no file names a port of the service. */
   image_ports: Record<string, number[] | { error: string }>;
+  /** The same for the paths that images declare as volumes. */
+  image_volumes?: Record<string, string[] | { error: string }>;
 }
 
 /** The machine that has the compose files. */
@@ -53,7 +55,7 @@ export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
   machine: ComposeMachine,
   stack: string | undefined,
-): { bundle: ComposeBundle; images: string[] } {
+): { bundle: ComposeBundle; images: string[]; allImages: string[] } {
   const bundle: ComposeBundle = { ...request, variables: {}, files: {}, image_ports: {} };
   const variables = new Map<string, string>();
   const get = (name: string): string | undefined => {
@@ -64,8 +66,12 @@ export function packBundle(
   const read = (path: string): FoundFile | undefined => {
     const found = machine.read(path);
     if (!found) return undefined;
-    const { isExecutable, text } = found;
-    const packed = (bundle.files[path] ??= { kind: found.kind, ...(isExecutable && { executable: true }) });
+    const { isExecutable, restricted, text } = found;
+    const packed = (bundle.files[path] ??= {
+      kind: found.kind,
+      ...(isExecutable && { executable: true }),
+      ...(restricted && { restricted }),
+    });
     // Of a mount that stays on the node, the conversion reads only whether it exists.
     return text === undefined ? found : Object.defineProperty({ ...found }, 'text', { get: () => (packed.text = text) });
   };
@@ -77,7 +83,12 @@ export function packBundle(
     ...(stack !== undefined && { stack }),
   });
   bundle.variables = Object.fromEntries(variables);
-  return { bundle, images: isRefused(conversion) ? [] : [...new Set(conversion.unknownPorts)] };
+  return { bundle, allImages: imagesOf(conversion), images: isRefused(conversion) ? [] : [...new Set(conversion.unknownPorts)] };
+}
+
+/** The images of all services, each once. */
+export function imagesOf({ services }: Conversion): string[] {
+  return [...new Set(services.flatMap(({ run }) => run?.image ?? []))];
 }
 
 /** Whether a key is refused, so that there are no records. */
@@ -93,7 +104,7 @@ export function inputOf({ directory, env_files: envFiles, files, home, names, pr
   };
   const read = (path: string): FoundFile | undefined => {
     const found = files[path];
-    return found && { kind: found.kind, isExecutable: found.executable === true, ...(found.text !== undefined && { text: found.text }) };
+    return found && { ...found, isExecutable: found.executable === true };
   };
   return {
     names,
@@ -128,6 +139,10 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   image_ports: [
     isMapOf((one) => (Array.isArray(one) ? one.every(isPort) : isObject(one) && isText(one['error']))),
     'a list of ports, or {error}, by image',
+  ],
+  image_volumes: [
+    (value = {}) => isMapOf((one) => isTexts(one) || (isObject(one) && isText(one['error'])))(value),
+    'a list of paths, or {error}, by image',
   ],
 };
 

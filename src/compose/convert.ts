@@ -11,6 +11,8 @@ import { collectFindings, type Finding, type Report, sortFindings } from './file
 import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf, withFields } from './file/part.ts';
+import { withImpliedVolumes } from './implied-volumes.ts';
+import { boundDirectoryOf } from './mounts.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
 import { textsOf, withPorts } from './ports.ts';
 import type { Piece, Project, Scope } from './scope.ts';
@@ -29,6 +31,8 @@ export interface ComposeInput {
   files: Files;
   /** Ports that images declare, by image. */
   exposed: ReadonlyMap<string, readonly number[]>;
+  /** Paths that images declare as volumes, by image. */
+  imageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
   stack?: string;
   /** Also create the policies that let the services call each other in a cluster of this environment. */
@@ -55,7 +59,7 @@ interface Draft {
 export function convertCompose(input: ComposeInput): Conversion {
   const { findings: found, report } = collectFindings();
   const project = loadProject(input, report);
-  const drafts = project ? draftsOf(project, report) : [];
+  const drafts = project ? draftsOf(project, input, report) : [];
   const unknownPorts: string[] = [];
   const texts = drafts.map(({ record }) => textsOf(record));
   const services = drafts.map((draft, at) => {
@@ -147,13 +151,14 @@ function reportTopLevel(model: Part, report: Report): void {
       for (const [key, option] of fieldsOf(part)) {
         const isUsual =
           ['name', 'external', 'enable_ipv6'].includes(key) ||
+          (key === 'driver_opts' && boundDirectoryOf(part) !== undefined) ||
           (key === 'driver' && ['local', 'bridge', 'default'].includes(textOf(option)));
         if (!isUsual && !key.startsWith('x-')) report('ignored', option, `${section}.${name}.${key}`, reason);
       }
 }
 
-function draftsOf(project: Project, report: Report): Draft[] {
-  return [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
+function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, report: Report): Draft[] {
+  const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
     const scope: Scope = {
       service,
       at: part,
@@ -164,7 +169,12 @@ function draftsOf(project: Project, report: Report): Draft[] {
     const pieces = piecesOf(scope);
     const origins = new Map(pieces.flatMap(([from, piece]) => fieldsIn(piece).map((field) => [field, from] as const)));
     const record = join([{ run: hasIpv6(scope) ? { ipv6: true } : {} }, ...pieces.map(([, piece]) => piece)]);
-    return { scope, origins, record: finish(record, project.names.get(service) ?? { record: '', aliases: [] }, scope) };
+    return { scope, origins, record };
+  });
+  return drafts.map((draft) => {
+    const { record, scope } = draft;
+    const whole = { ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) };
+    return { ...draft, record: finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope) };
   });
 }
 

@@ -1,6 +1,9 @@
 // Volumes, configs, secrets and tmpfs of compose files.
+import { sha256Hex } from '#model/digest.ts';
 import type { Run } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
+import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';
 import { bytesOf, type Piece, type Rule, type Scope } from './scope.ts';
@@ -10,9 +13,17 @@ interface Mount {
   source: string;
   target: string;
   isReadOnly: boolean;
+  mustExist?: boolean;
 }
 
 export const volumes: Rule = (part, scope) => joined(itemsOf(part).map((item) => volumeOf(item, scope)));
+
+/** A volume without a name in the compose file. Its name is the same in each revision. */
+export function slotVolume(target: string, { project, service }: Scope): NonNullable<Run['volumes']>[number] {
+  const path = normalizePath(target);
+  const words = `${project.name}_${service}${path}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_').slice(0, 100);
+  return { source: `${words}_${sha256Hex(`${project.name} ${service} ${path}`).slice(0, 8)}`, target, per_slot: true };
+}
 
 function joined(runs: readonly Run[]): Piece {
   const all = <T>(pick: (run: Run) => T[] | undefined): T[] => runs.flatMap((run) => pick(run) ?? []);
@@ -41,7 +52,8 @@ function mountOf(item: Part, { report }: Scope): Mount {
           `volumes.${kind}.${name}`,
           `${mount.target} gets the whole ${kind} without it`,
         );
-  return { ...mount, type };
+  const creates = fieldsOf(keys.get('bind')).get('create_host_path');
+  return { ...mount, type, mustExist: creates !== undefined && !isOn(creates) };
 }
 
 function volumeOf(item: Part, scope: Scope): Run {
@@ -53,11 +65,22 @@ function volumeOf(item: Part, scope: Scope): Run {
     const size = fieldsOf(fieldsOf(item).get('tmpfs')).get('size');
     return { tmpfs: [{ path: target, ...(size && { size_bytes: bytesOf(size, 'volumes.tmpfs.size', scope) }) }] };
   }
-  if (type !== 'volume') scope.report('refused', item, 'volumes', `mounts of the type ${type} are not supported`);
-  else if (source !== '') return { volumes: [{ ...namedVolume(source, item, scope), target, ...access }] };
-  else
-    scope.report('ignored', item, `the volume at ${target}`, 'it has no name, so its data ends with the container; name it to keep them');
-  return {};
+  if (type !== 'volume') {
+    scope.report('refused', item, 'volumes', `mounts of the type ${type} are not supported`);
+    return {};
+  }
+  if (source === '') return { volumes: [{ ...slotVolume(target, scope), ...access }] };
+  const device = boundDirectoryOf(fieldsOf(fieldsOf(scope.project.model).get('volumes')).get(source));
+  if (device) return bindOf(device, { ...mount, source: textOf(device), mustExist: true }, scope);
+  return { volumes: [{ ...namedVolume(source, item, scope), target, ...access }] };
+}
+
+/** The `device` of a top-level volume that is only another name for a directory. */
+export function boundDirectoryOf(volume: Part | undefined): Part | undefined {
+  const keys = fieldsOf(volume);
+  const options = fieldsOf(keys.get('driver_opts'));
+  const isBind = /^(rw,)?r?bind(,rw)?$/.test(textOf(options.get('o')));
+  return isBind && ['', 'local'].includes(textOf(keys.get('driver'))) ? options.get('device') : undefined;
 }
 
 /** The same name as with Docker Compose. */
@@ -80,7 +103,7 @@ function namedVolume(name: string, item: Part, { project, report }: Scope): { so
 }
 
 /** A file beside the compose file becomes part of the record, so that each machine has it. */
-function bindOf(item: Part, { isReadOnly, source, target }: Mount, scope: Scope): Run {
+function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
   const { files } = scope.project;
   const path = files.resolve(item.source.directory, source);
   if (harmlessFiles.includes(path)) {
@@ -91,11 +114,18 @@ function bindOf(item: Part, { isReadOnly, source, target }: Mount, scope: Scope)
   const isBeside = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
   if (isBeside && found?.text !== undefined) {
     if (!isReadOnly) scope.report('note', item, `the file ${source}`, 'it becomes part of the record, and the container can only read it');
-    return { files: [{ path: target, content: found.text, ...(found.isExecutable && { mode: '0555' }) }] };
+    return { files: [{ path: target, content: found.text, ...permissionsOf(found, item, source, scope) }] };
   }
-  if (!found && !path.endsWith('.sock'))
-    scope.report('note', item, `the mount of ${path}`, 'create the directory on the machine before the app starts');
-  return { volumes: [{ source: path, target, ...(isReadOnly && { read_only: true }) }] };
+  // The agent would create a directory in place of a file.
+  const isNeeded = mustExist || found?.kind === 'file';
+  return { volumes: [{ source: path, target, ...(isReadOnly && { read_only: true }), ...(isNeeded && { must_exist: true }) }] };
+}
+
+function permissionsOf({ isExecutable, restricted }: FoundFile, at: Part, name: string, { report }: Scope): { mode?: string } {
+  if (!restricted) return isExecutable ? { mode: '0555' } : {};
+  const why = `it keeps its mode ${restricted.mode}, but its content goes into the store, where every reader sees it; to avoid that, use secrets`;
+  report('note', at, `the file ${name}`, why);
+  return restricted;
 }
 
 export const tmpfs: Rule = (part, scope) => ({
@@ -162,7 +192,7 @@ export const secrets: Rule = (part, scope) => ({
       }
       if (mode) scope.report('ignored', mode, 'secrets.mode', 'the file keeps the mode that it has on the machine');
       const source = scope.project.files.resolve(file.source.directory, textOf(file));
-      scope.report('note', file, `secrets.${name}`, `each machine that runs the app needs ${source}, with mode 0600`);
+      scope.report('note', file, `secrets.${name}`, `each machine that runs the app needs ${source}`);
       return [{ source, target: target.startsWith('/') ? target : `/run/secrets/${target || name}` }];
     }),
   },

@@ -222,6 +222,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     gpus,
     tmpfs,
     volumes,
+    volumes_from: elsewhere,
     configs,
     secrets,
     healthcheck,

@@ -51,6 +51,5 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     use_api_socket: ['refused', 'mount the socket of the engine as a volume'],
     userns_mode: ['ignored', engine],
     uts: ['ignored', own],
-    volumes_from: ['refused', 'sharing is not as in Docker: name the volumes in both services'],
   } satisfies Record<string, [Effect, string]>),
 );

@@ -90,6 +90,15 @@ export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullabl
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
 
+/** The end of the name of a volume that belongs to one slot. */
+export const slotSuffix = /\.slot-\d+$/;
+
+/** A run spec whose volumes have the names that this slot uses. */
+export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, slot = 0): R {
+  if (slot === 0 || !run?.volumes) return run;
+  return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: `${one.source}.slot-${slot}` } : one)) };
+}
+
 /** Directories and sockets that each machine has for itself. */
 const ofMachine = /^\/((dev|proc|run|sys|tmp|var\/run)(\/|$)|$)|\.sock$/;
 
@@ -144,7 +153,7 @@ const strictPidsLimit = 512;
 type GivenSandbox = NonNullable<t.Run['sandbox']>;
 type Sandbox = GivenSandbox & Required<Pick<GivenSandbox, 'cap_add' | 'no_new_privileges' | 'read_only_root'>>;
 type GivenVolume = NonNullable<t.Run['volumes']>[number];
-type Volume = Required<Omit<GivenVolume, 'external' | 'local'>> & Pick<GivenVolume, 'external' | 'local'>;
+type Volume = GivenVolume & { read_only: boolean };
 
 /** Stops an app if neither its service nor its image names a signal. */
 export const defaultStopSignal = 'SIGTERM';
@@ -177,7 +186,7 @@ export type ContainerOptions = Pick<
   | 'tmpfs'
   | 'ulimits'
   | 'working_dir'
-> & { devices?: Required<NonNullable<t.Run['devices']>[number]>[]; files?: Required<NonNullable<t.Run['files']>[number]>[] };
+> & { devices?: Required<NonNullable<t.Run['devices']>[number]>[]; files?: (NonNullable<t.Run['files']>[number] & { mode: string })[] };
 
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
@@ -187,7 +196,12 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   const options = {
     devices: sorted(devices, ({ source, target = source }) => target).map(({ source, target = source }) => ({ source, target })),
     extra_hosts,
-    files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
+    files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444', owner }) => ({
+      path,
+      content,
+      mode,
+      ...(owner && { owner }),
+    })),
     gpus: [...new Set(gpus)].sort(),
     group_add: [...new Set(group_add)].sort(),
     init,
@@ -225,12 +239,14 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.env_file !== undefined && { env_file: run.env_file }),
     secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
     ...(run.user !== undefined && { user: run.user }),
-    volumes: (run.volumes ?? []).map(({ external, local, read_only, source, target }) => ({
+    volumes: (run.volumes ?? []).map(({ external, local, must_exist, per_slot, read_only, source, target }) => ({
       source,
       target,
       read_only: read_only ?? false,
       ...(local === false && { local }),
       ...(external && { external }),
+      ...(must_exist && { must_exist }),
+      ...(per_slot && { per_slot }),
     })),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),

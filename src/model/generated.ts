@@ -292,7 +292,7 @@ export interface Run {
    */
   secret_files?: {
     /**
-     * Absolute path on the node, mode 0600.
+     * Absolute path on the node. A container sees its owner and mode; for a process, the mode must be 0600.
      */
     source: string;
     /**
@@ -332,6 +332,14 @@ export interface Run {
      * The named volume exists on the node, and the cluster did not create it. Needs a grant.
      */
     external?: boolean;
+    /**
+     * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
+     */
+    must_exist?: boolean;
+    /**
+     * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
+     */
+    per_slot?: boolean;
   }[];
   /**
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
@@ -403,9 +411,13 @@ export interface Run {
      */
     content: string;
     /**
-     * Octal permissions, as text. Default: 0444. The owner is the user of the agent.
+     * Octal permissions, as text. Default: 0444.
      */
     mode?: string;
+    /**
+     * `uid:gid`. Without it, or if the agent is not root, the owner is the user of the agent.
+     */
+    owner?: string;
   }[];
   /**
    * Directories in memory, which are empty at each start. They count towards resources.memory_bytes.

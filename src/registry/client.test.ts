@@ -15,6 +15,7 @@ import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { checkSignatures } from './cosign.ts';
 import { RegistryClient } from './client.ts';
+import { exposedPortsIn } from './protocol.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-registry-'));
 const servers = new Set<Server & { closeAllConnections(): void }>();
@@ -393,6 +394,6 @@ test('the ports of an image are those of its Linux configuration', async () => {
     ['/v2/app/manifests/3', { manifests: [{ digest: one, platform: null }], config: null }],
   ]);
   const registry = await serve(({ url = '' }, response) => response.end(JSON.stringify(answers.get(url))));
-  const ports = await Promise.all(['1', '2', '3'].map((tag) => clientOf().exposedPortsOf(`${registry}/app:${tag}`)));
+  const ports = await Promise.all(['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(exposedPortsIn)));
   assert.deepEqual(ports, [[8123, 9000], [8123, 9000], []]);
 });

@@ -20,7 +20,6 @@ import { type RegistryLogin, registryOf } from './login-for-image.ts';
 import {
   addressOf,
   challengeOf,
-  exposedPortsIn,
   isDigest,
   isValidReference,
   manifestTypes,
@@ -77,15 +76,15 @@ export class RegistryClient implements Registries {
     return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
   }
 
-  /** The TCP ports that an image declares with EXPOSE. */
-  async exposedPortsOf(image: string): Promise<number[]> {
+  /** The configuration of an image, as JSON. */
+  async configurationOf(image: string): Promise<string> {
     const { digest, tag } = referenceOf(image);
     const repository = await this.#open(image);
     let { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     // A list of manifests, a manifest, and the configuration.
     for (let next = nextDigest(text), left = 2; next && left > 0; next = nextDigest(text), left--)
       ({ text } = await repository.read('GET', `${next.kind}/${next.digest}`));
-    return exposedPortsIn(text);
+    return text;
   }
 
   /** The signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */

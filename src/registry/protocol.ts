@@ -84,3 +84,9 @@ export function exposedPortsIn(configuration: string): number[] {
   const ports = Object.keys((config as { ExposedPorts?: object | null } | null | undefined)?.ExposedPorts ?? {});
   return ports.flatMap((port) => (/^\d{1,5}(\/tcp)?$/.test(port) ? [Number.parseInt(port)] : [])).sort((a, b) => a - b);
 }
+
+/** The paths that an image declares with VOLUME, in its configuration or in Docker's description of it. */
+export function volumesIn(configuration: string): string[] {
+  const { Config, config = Config } = parsedObject(configuration) ?? {};
+  return Object.keys((config as { Volumes?: object | null } | null | undefined)?.Volumes ?? {}).sort();
+}

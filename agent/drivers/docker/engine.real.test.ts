@@ -440,9 +440,6 @@ describe('docker', () => {
         Mounts.map(({ Destination, RW }) => [Destination, RW]),
         [['/run/secret', false]],
       );
-      await chmod(envFile, 0o640);
-      await assert.rejects(engine.start(id), /secret_files has mode 0640/);
-      await chmod(envFile, 0o600);
       await engine.start(id);
       const { State } = await docker.getContainer(id).inspect();
       assert.equal(readFileSync(`/proc/${State.Pid}/root/run/secret`, 'utf8'), readFileSync(envFile, 'utf8'));

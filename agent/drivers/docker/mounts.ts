@@ -3,11 +3,12 @@
 // label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { checkPrivate } from '#agent/drivers/env-file.ts';
+import { checkRegular } from '#agent/drivers/env-file.ts';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath } from '#agent/drivers/host-paths.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
+import { mountPointsIn } from '#plan/access/new-directories.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
@@ -50,9 +51,9 @@ export class ContainerMounts {
     const { container = {}, secretFiles, volumes } = spec;
     const { devices = [] } = container;
     const sources = [
-      ...volumes.map(({ isExternal = false, readOnly, source }): Source => {
+      ...volumes.map(({ isExternal = false, mustExist, readOnly, source }): Source => {
         if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal };
-        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' };
+        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist };
       }),
       ...secretFiles.map(({ source }): Source => ({ kind: 'read', path: source, field: 'secret_files' })),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
@@ -82,7 +83,9 @@ export class ContainerMounts {
   /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */
   forStart(instance: string, labels: Record<string, string>, start: () => Promise<void>): Promise<void> {
     const { given: before, sources } = JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
-    return this.#hold(instance, sources, (given) => {
+    // A directory that has vanished may have had data.
+    const existing = sources.map((source) => ({ ...source, creates: false }));
+    return this.#hold(instance, existing, (given) => {
       if (given.every((one, at) => one === before[at])) return start();
       throw new PhotonError('unit_broken', `could not start ${instance}: a path that it mounts has moved since its creation`);
     });
@@ -115,7 +118,7 @@ export class ContainerMounts {
     }
     return withHostPath(source, ceiling, async (found) => {
       const isDevices = source.kind === 'device' && found.stats.isDirectory();
-      if (source.field === 'secret_files') checkPrivate(found, source.field);
+      if (source.field === 'secret_files') checkRegular(found, source.field);
       if (source.kind === 'device' && !isDevices && !(await isRealDevice(found))) throw noDevice(source);
       if (found.isFixed && !isDevices) return normalizePath(source.path);
       if (!isDevices) await pin(pins, name, found, source);
@@ -130,11 +133,8 @@ export class ContainerMounts {
 }
 
 async function mountsBelow(path: string): Promise<string[]> {
-  const [directory, table] = await Promise.all([realpath(path), readFile('/proc/self/mountinfo', 'utf8')]);
-  const unescape = (field: string): string =>
-    field.replaceAll(/\\(\d{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
-  const points = table.split('\n').map((line) => unescape(line.split(' ')[4] ?? ''));
-  return points.filter((point) => point !== directory && point.startsWith(join(directory, '/')));
+  const [directory, table] = await Promise.all([realpath(path), readFile('/proc/self/mounts', 'utf8')]);
+  return mountPointsIn(table).filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 
 async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: PathUse): Promise<void> {

@@ -1,6 +1,6 @@
 // Deploys the stacks in examples/compose from their own files, in a cluster on an engine with stand-ins for the images.
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Service } from '#model/generated.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -56,8 +56,6 @@ export async function deploy({ cluster, engine }: Scene, stack: string, ...more:
   const converted = await cluster.ctl(['compose', 'convert', '--stack', stack, '-o', 'json', ...options]);
   assert.equal(converted.code, 0, converted.stderr);
   const services = JSON.parse(converted.stdout) as Service[];
-  for (const { source } of services.flatMap(({ run }) => run?.volumes ?? []))
-    if (source.startsWith(directory)) mkdirSync(source, { recursive: true });
   const deployed = await cluster.ctl(['stack', 'deploy', stack, '--allow-host-access', '--wait=900s', ...options]);
   assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
   return services;

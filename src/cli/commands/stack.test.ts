@@ -1,19 +1,33 @@
 // Stacks in a simulated store, whose controller is this test.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
 import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
-import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { collectBundle } from '#cli/compose-bundle.ts';
+import { followCompose } from '#cli/output/stack.ts';
+import { exitCodeOf } from '#cli/output/written.ts';
+import { deployStack } from '#ops/stacks/deploy.ts';
+import { ctl, ctlWith, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-stack-'));
 after(() => rmSync(directory, { recursive: true }));
 const file = join(directory, 'compose.yaml');
+
+/** A Docker that has all images without a registry in their names. Only `queue:1` declares a volume. */
+const docker = createServer(({ url = '' }, response) => {
+  response.statusCode = url.includes('127.0.0.1') ? 404 : 200;
+  response.end(JSON.stringify({ Config: url.includes('queue:1') ? { Volumes: { '/queue': {} } } : {} }));
+});
+const env = { DOCKER_HOST: `unix://${directory}/docker.sock` };
+before(() => void docker.listen(join(directory, 'docker.sock')));
+after(() => void docker.close());
 
 const shop = `
 services:
@@ -32,7 +46,7 @@ async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise
 
 function deploy(context: TestContext, yaml: string, flags: string[] = [], name = 'shop'): Promise<number> {
   writeFileSync(file, yaml);
-  return ctl(context, 'stack', 'deploy', name, '-f', file, ...flags);
+  return ctlWith(context, { env }, 'stack', 'deploy', name, '-f', file, ...flags);
 }
 
 async function list<R>(context: TestContext, kind: Kind, ...ids: string[]): Promise<R[]> {
@@ -129,6 +143,18 @@ test('while a registry does not answer, services keep the ports that their image
   assert.deepEqual(updated, { ...before, run: { image: '127.0.0.1:1/db:2' } });
 });
 
+test('a volume that the image declares gets a name, and keeps it while the next image cannot be read', async () => {
+  const context = await cluster();
+  const volumesWith = async (image: string): Promise<unknown> => {
+    await deploy(context, `services: { mq: { image: "${image}", expose: [1] } }`, ['--allow-host-access']);
+    return (await list<Service>(context, 'service'))[0]?.run?.volumes;
+  };
+  const first = await volumesWith('queue:1');
+  assert.deepEqual(first, [{ source: 'shop_mq_queue_06f50bea', target: '/queue', per_slot: true }]);
+  assert.deepEqual(await volumesWith('127.0.0.1:1/queue:2'), first);
+  assert.match(context.printed.err, /could not read the volumes of 127.0.0.1:1\/queue:2/);
+});
+
 test('a service of the same name that belongs to another stack or to none is never changed', async () => {
   const context = await cluster();
   const own: Service = { name: 'shop-old-db', protocol: 'tcp', ports: { tcp: 1 } };
@@ -173,11 +199,14 @@ test('--prune leaves the services of a profile that is not enabled', async () =>
 
 test('of two versions that are deployed at once, one is written as a whole, and the other says what it left out', async () => {
   const context = await cluster();
-  const versions = ['web:1', 'web:2'].map((image, at) => {
+  const collected = ['web:1', 'web:2'].map((image, at) => {
     const own = join(directory, `${at}.yaml`);
     writeFileSync(own, shop.replaceAll('web:1', image));
-    return ctl(context, 'stack', 'deploy', 'shop', '-f', own);
+    return collectBundle({ file: [own] }, env, 'shop');
   });
+  const versions = (await Promise.all(collected)).map(async (bundle) =>
+    exitCodeOf((await followCompose(context.terminal, deployStack(context, { stack: 'shop', bundle }))) ?? []),
+  );
   assert.deepEqual(await Promise.all(versions), [0, 4]);
   assert.match(context.printed.err, /shop-setup was created meanwhile.*\nThe other services were not changed.*deploy again/);
   const images = (await list<Service>(context, 'service')).map(({ run }) => run?.image);

@@ -14,6 +14,8 @@ export interface FoundFile {
   /** Undefined if the file is large or not text. */
   text?: string;
   isExecutable?: boolean;
+  /** Set if other users can't read the file. */
+  restricted?: { mode: string; owner: string };
 }
 
 export interface Files {

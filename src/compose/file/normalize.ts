@@ -1,4 +1,5 @@
 // Brings the short forms of a service into the long ones, so that values of several files can be merged by name.
+import { normalizePath } from '#model/path.ts';
 import { fieldsOf, isList, itemsOf, type Part, textOf, withFields } from './part.ts';
 
 type Form = (part: Part) => Part;
@@ -31,6 +32,12 @@ const named =
 
 const listed: Form = (part) => (part.value instanceof Map ? part : { ...part, value: itemsOf(part) });
 
+/** Of several mounts at one target, the last one counts. */
+const lastByTarget: Form = (part) => {
+  const targetOf = (item: Part): string => textOf(fieldsOf(item).get('target')) || parseMount(textOf(item)).target;
+  return isList(part) ? { ...part, value: [...new Map(part.value.map((item) => [normalizePath(targetOf(item)), item])).values()] } : part;
+};
+
 const forms: ReadonlyMap<string, Form> = new Map(
   Object.entries({
     annotations: pairs(/=/),
@@ -47,6 +54,7 @@ const forms: ReadonlyMap<string, Form> = new Map(
     networks: named(() => null),
     sysctls: pairs(/=/),
     tmpfs: listed,
+    volumes: lastByTarget,
   }),
 );
 

@@ -2,7 +2,7 @@
 import { calledName, isUnspecified } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
-import { calledProtocolOf, extraPortsOf, healthOf, updateOf } from '#model/defaults.ts';
+import { calledProtocolOf, extraPortsOf, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
@@ -165,6 +165,11 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
       );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
+    if (volume.per_slot && (volume.external || volume.source.startsWith('/')))
+      refuse(`$.run.volumes[${at}].per_slot`, true, 'per_slot', "is for the cluster's own volumes; leave it out");
+    // A grant reserves the volumes of all slots by one name.
+    if (!volume.source.startsWith('/') && slotSuffix.test(volume.source))
+      refuse(`$.run.volumes[${at}].source`, volume.source, 'slot', 'must not end in .slot-N: such volumes belong to one slot');
     if (/^(\/.*|[a-zA-Z0-9][a-zA-Z0-9_.-]*)$/s.test(volume.source)) continue;
     refuse(
       `$.run.volumes[${at}].source`,

@@ -1,5 +1,5 @@
 // Converts a bundle of compose files to records.
-import { checkBundle, type ComposeBundle, inputOf, isRefused } from '#compose/bundle.ts';
+import { checkBundle, type ComposeBundle, imagesOf, inputOf, isRefused } from '#compose/bundle.ts';
 import { type Conversion, convertCompose } from '#compose/convert.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
@@ -41,10 +41,31 @@ export function* convertRecords(
     const kept = ports.length === 0 ? '' : `, so it keeps ${ports.join(', ')}`;
     yield { type: 'warning', message: `could not read the ports of ${image}${kept}: ${declared.error}` };
   }
-  if (exposed.size > 0) result = convertCompose({ ...input, exposed });
+  const imageVolumes = yield* readImageVolumes(bundle, result, running);
+  result = convertCompose({ ...input, exposed, imageVolumes });
   for (const finding of result.findings) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   return result;
+}
+
+/** If an image can't be read, its services keep the volumes that they have. */
+function* readImageVolumes(
+  { image_volumes: known = {} }: ComposeBundle,
+  converted: Conversion,
+  running: readonly Service[],
+): Generator<MessageEvent, Map<string, readonly string[]>> {
+  const paths = new Map<string, readonly string[]>();
+  const unread: string[] = [];
+  for (const image of imagesOf(converted)) {
+    const declared = ownField(known, image) as (typeof known)[string] | undefined;
+    const names = converted.services.filter(({ run }) => run?.image === image).map(({ name }) => name);
+    const had = running.filter(({ name }) => names.includes(name)).flatMap(({ run }) => run?.volumes ?? []);
+    paths.set(image, Array.isArray(declared) ? declared : had.filter((volume) => volume.per_slot).map(({ target }) => target));
+    if (declared && !Array.isArray(declared)) unread.push(`${image} (${declared.error})`);
+  }
+  const next = 'An update loses the data in a VOLUME that no service mounts yet: pull the image on this machine, and deploy again';
+  if (unread.length > 0) yield { type: 'warning', message: `could not read the volumes of ${unread.join(', ')}. ${next}` };
+  return paths;
 }
 
 function checkStackName(name: string): void {

@@ -20,7 +20,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
-      run.sandbox.cap_drop
+      run.volumes.must_exist run.volumes.per_slot run.files.owner
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target

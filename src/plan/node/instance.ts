@@ -12,7 +12,7 @@ import {
 } from './packet-filter/packet-filter.ts';
 import { confinedCgroupOf } from './packet-filter/confined.ts';
 import { cgroupNameOf } from './packet-filter/host-network.ts';
-import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/defaults.ts';
+import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOfSlot } from '#model/defaults.ts';
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
@@ -356,11 +356,12 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     secretFiles: run.secret_files,
     ...(run.user !== undefined && { user: run.user }),
     ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
-    volumes: run.volumes.map(({ external, read_only: readOnly, source, target }) => ({
+    volumes: runOfSlot(run, assignment.slot).volumes.map(({ external, must_exist: mustExist, read_only: readOnly, source, target }) => ({
       source,
       target,
       readOnly,
       ...(external && { isExternal: true }),
+      ...(mustExist && { mustExist }),
     })),
     ...(app &&
       listens(assignment) &&

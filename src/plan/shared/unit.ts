@@ -94,7 +94,7 @@ export interface UnitSpec {
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
   isConfined?: boolean;
   /** `isExternal`: a named volume that the cluster did not create. */
-  volumes: { source: string; target: string; readOnly: boolean; isExternal?: boolean }[];
+  volumes: { source: string; target: string; readOnly: boolean; isExternal?: boolean; mustExist?: boolean }[];
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
   publish?: PublishedPort;
   /** The same for extra ports. */

@@ -2,7 +2,7 @@
 // starts where the services are with which it shares a volume (shared-volumes.ts).
 // Guarantees: the transaction that creates the first instance with data also writes the volume record. The record outlives instances and
 // services. If the operator deletes the record or the node, the slot starts on another node without the data.
-import { dataVolumes, shareableVolumes } from '#model/defaults.ts';
+import { dataVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
 import type { Assignment, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Explained, explain } from '#model/reasons.ts';
@@ -113,7 +113,8 @@ export function volumeWrites(context: PlanContext, { node_id: node, run, service
   const before = tables.volumes.get(service)?.get(String(slot));
   const existing = before?.record.node_id === node ? before.record : undefined;
   // The volumes of previous revisions still exist.
-  const sources = [...new Set([...(existing?.sources ?? []), ...dataVolumes(run).map(({ source }) => source)])].slice(-mostSources);
+  const written = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
+  const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-mostSources);
   if (existing && sameJson(existing.sources, sources)) return [];
   const record: Volume = {
     ...existing,

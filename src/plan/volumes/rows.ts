@@ -1,5 +1,5 @@
 // All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
-import { mountedVolumes } from '#model/defaults.ts';
+import { mountedVolumes, runOfSlot, slotSuffix } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
@@ -32,7 +32,7 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     return row;
   };
   const place = (service: string, volume: string, node: string): void => {
-    const key = `${service} ${volume}`;
+    const key = `${service} ${withoutSlot(volume)}`;
     places.set(key, (places.get(key) ?? new Set()).add(node));
   };
   for (const { node_id: node, service, slot, sources } of recordsIn(tables.volumes))
@@ -40,8 +40,8 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
       rowOf(source, node).data_of.push(`${service}/${slot}`);
       place(service, source, node);
     }
-  for (const { node_id: node, run, service } of recordsIn(tables.assignments))
-    for (const source of mountedVolumes(run)) {
+  for (const { node_id: node, run, service, slot } of recordsIn(tables.assignments))
+    for (const source of mountedVolumes(runOfSlot(run, slot))) {
       rowOf(source, node).in_use = true;
       place(service, source, node);
     }
@@ -52,13 +52,17 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     for (const source of new Set([record.run, runBefore(tables, name)].flatMap(mountedVolumes))) {
       const nodes = places.get(`${name} ${source}`);
       // A service that has never run there may start beside the data.
-      for (const row of rows.values()) if (row.volume === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
+      for (const row of rows.values()) if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
     }
   for (const row of rows.values()) {
     row.services.sort();
     row.data_of.sort();
   }
   return [...rows.values()].sort((a, b) => compare(a.volume, b.volume) || compare(a.node_id, b.node_id));
+}
+
+function withoutSlot(source: string): string {
+  return source.startsWith('/') ? source : source.replace(slotSuffix, '');
 }
 
 /** What the service runs again if its rollout fails. */

@@ -1,0 +1,72 @@
+// What becomes of the directories, volumes and files of a compose file, on installed machines.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+
+let cluster: InstalledCluster;
+
+before(async () => {
+  cluster = await installCluster({ name: 'stack-data' });
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+const app = { image: busyboxImage, command: ['httpd', '-f', '-p', '8080'], expose: [8080], stop_grace_period: '1s' };
+
+/** Deploys the service `app` from `directory`, and returns all that the command prints. */
+async function deploy(person: Person, stack: string, directory: string, keys: object, rest = {}, wait = ['--wait=300s']): Promise<string> {
+  await cluster.first.write(`${directory}/compose.yaml`, JSON.stringify({ services: { app: { ...app, ...keys } }, ...rest }));
+  const { code, stderr, stdout } = await person.ctl([
+    'stack',
+    'deploy',
+    stack,
+    `-f${directory}/compose.yaml`,
+    '--allow-host-access',
+    ...wait,
+  ]);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout + stderr;
+}
+
+/** Runs a script in each container of the stack. */
+function inside(stack: string, script: string): Promise<string> {
+  const ids = `docker ps --quiet --filter label=photoncloud.service=${stack}-app`;
+  return cluster.first.must(`for id in $(${ids}); do docker exec "$id" sh -c '${script}'; done`);
+}
+
+test('a missing directory is created, but not below a mount point until that is mounted', async () => {
+  const { admin, first } = cluster;
+  await first.must('mkdir /mnt/disk; echo "tmpfs /mnt/disk tmpfs noauto" >>/etc/fstab');
+  await deploy(admin, 'disk', '/srv/disk', { volumes: ['/srv/new/below:/new', '/mnt/disk/app:/disk'] }, {}, []);
+  await waitFor('the reason', async () => (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk of /etc/fstab is not mounted'));
+  assert.equal(await first.must('ls /mnt/disk; stat -c "%a %U" /srv/new/below'), '755 root\n');
+  await first.must('mount /mnt/disk');
+  await waitFor('the app', async () => (await inside('disk', 'touch /disk/file; echo done')) === 'done\n');
+  assert.equal(await first.must('ls /mnt/disk/app'), 'file\n');
+});
+
+test('each replica keeps the volumes of its image, and those without a name, through an update', async () => {
+  const { admin, first } = cluster;
+  const image = 'localhost/declares:1';
+  const steps = 'RUN ["sh", "-c", "mkdir -p /app/modules; echo image >/app/modules/file"]\nVOLUME /db/data';
+  await first.must(`docker build --network none -t ${image} -`, { input: `FROM ${busyboxImage}\n${steps}\n` });
+  const keys = { image, scale: 2, volumes: ['/srv/kept/db:/db', '/srv/kept/app:/app', '/app/modules'] };
+  await deploy(admin, 'kept', '/srv/kept', keys);
+  await inside('kept', 'echo row >>/db/data/table; echo own >>/app/modules/file');
+  await deploy(admin, 'kept', '/srv/kept', { ...keys, environment: { VERSION: '2' } });
+  assert.equal(await inside('kept', 'echo $VERSION; cat /db/data/table /app/modules/file'), '2\nrow\nimage\nown\n'.repeat(2));
+  const { stdout } = await admin.ctl(['volume', 'list']);
+  assert.equal(stdout.match(/^kept_app_db_data_\w{8}(\.slot-1)? .* kept-app +yes$/gm)?.length, 2, stdout);
+});
+
+test('a user that is not root reads a secret, and its own file with mode 0600', async () => {
+  const { admin, first } = cluster;
+  await first.write('/srv/user/password', 'secret\n');
+  await first.write('/srv/user/key', 'key\n', 0o600);
+  await first.must('chown 1000:1000 /srv/user/key');
+  const keys = { user: '1000', secrets: ['password'], volumes: ['./key:/key:ro'] };
+  await deploy(admin, 'user', '/srv/user', keys, { secrets: { password: { file: './password' } } });
+  assert.equal(await inside('user', 'cat /run/secrets/password /key; stat -c "%a %u" /key'), 'secret\nkey\n600 1000\n');
+});

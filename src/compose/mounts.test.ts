@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Run } from '#model/generated.ts';
+import { inputOf, type ComposeBundle } from './bundle.ts';
+import { convertCompose } from './convert.ts';
+import { describeFinding } from './file/findings.ts';
+
+/** The run spec of each service, and the findings about mounts. */
+function convert(text: string, files: ComposeBundle['files'] = {}, declared: Record<string, string[]> = {}) {
+  const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {}, image_ports: {} };
+  const input = inputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
+  const { findings, services } = convertCompose({ ...input, imageVolumes: new Map(Object.entries(declared)) });
+  const runs: Record<string, Run | undefined> = Object.fromEntries(services.map(({ name, run }) => [name, run]));
+  return { runs, lines: findings.map(describeFinding).filter((line) => !line.includes('no port is known')) };
+}
+
+const web = (mounts: string, rest = ''): string => `services: { web: { image: web, volumes: [${mounts}] } }\n${rest}`;
+
+test('a missing directory needs no work, unless the file forbids its creation', () => {
+  const { lines, runs } = convert(web('"/srv/a:/a", { type: bind, source: /srv/b, target: /b, bind: { create_host_path: false } }'));
+  assert.deepEqual(runs['web']?.volumes, [
+    { source: '/srv/a', target: '/a' },
+    { source: '/srv/b', target: '/b', must_exist: true },
+  ]);
+  assert.deepEqual(lines, []);
+});
+
+test('of two mounts at one target, the last counts', () => {
+  assert.deepEqual(convert(web('"/srv/a:/a", "/srv/a:/a", "/srv/b:/a/"')).runs['web']?.volumes, [{ source: '/srv/b', target: '/a/' }]);
+});
+
+test('a volume that binds a directory mounts this directory, which must exist', () => {
+  const { lines, runs } = convert(web('"data:/a"', 'volumes: { data: { driver_opts: { type: none, o: bind, device: /srv/a } } }'));
+  assert.deepEqual([runs['web']?.volumes, lines], [[{ source: '/srv/a', target: '/a', must_exist: true }], []]);
+});
+
+test('anonymous volumes and those of the image belong to the slot, under the same name', () => {
+  const anonymous = convert(web('"/srv/a:/app", /app/modules')).runs['web']?.volumes;
+  assert.match(anonymous?.[1]?.source ?? '', /^app_web_app_modules_[0-9a-f]{8}$/);
+  assert.equal(anonymous?.[1]?.per_slot, true);
+  assert.deepEqual(convert(web('"/srv/a:/app"'), {}, { web: ['/app/', '/app/modules/', '/dev/x'] }).runs['web']?.volumes, anonymous);
+});
+
+test("volumes_from shares all volumes of another service, also its image's, unless the service has its own at the target", () => {
+  const text = `services:
+  db: { image: db, volumes: ["/srv/a:/a", "/srv/b:/b"] }
+  backup: { image: db, volumes: ["/srv/own:/b"], volumes_from: ["db:ro"] }`;
+  const { runs } = convert(text, {}, { db: ['/data'] });
+  assert.deepEqual(runs['backup']?.volumes, [
+    { source: '/srv/own', target: '/b' },
+    { source: '/srv/a', target: '/a', read_only: true },
+    { source: runs['db']?.volumes?.[2]?.source, target: '/data', read_only: true },
+  ]);
+});
+
+test('a file that others cannot read keeps its mode and owner, and a note says that it goes into the store', () => {
+  const restricted = { mode: '0600', owner: '1000:100' };
+  const { lines, runs } = convert(web('"./key:/key:ro"'), { '/app/key': { kind: 'file', text: 'k', restricted } });
+  assert.deepEqual(runs['web']?.files, [{ path: '/key', content: 'k', ...restricted }]);
+  assert.match(lines.join(), /keeps its mode 0600, but its content goes into the store/);
+});

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { mayCreate, mountPointsIn, unmountedAbove } from './new-directories.ts';
+
+test('no directory takes the place of a socket, a device, or a file that needs no grant', () => {
+  for (const path of ['/etc/timezone', '/var/run/docker.sock', '/dev/ttyUSB0', '/sys/fs/cgroup/x'])
+    assert.deepEqual([mayCreate(path, '/srv/a'), mayCreate('/srv/a', path)], [false, false], path);
+  for (const path of ['/srv/app', '/dev/shm/app', '/devel']) assert.ok(mayCreate(path, path), path);
+});
+
+test('a path below a mount point of fstab is found only while that is not mounted', () => {
+  const expected = mountPointsIn(`# /dev/sdc /old ext4
+UUID=1 / ext4 defaults 0 1
+/swapfile none swap sw
+  nas:/films\t/mnt/my\\040films/ nfs noauto`);
+  assert.deepEqual(expected, ['/', '/mnt/my films']);
+  assert.equal(unmountedAbove(['/srv/a', '/mnt/my films/new'], expected, []), '/mnt/my films');
+  assert.equal(unmountedAbove(['/mnt/my films/new'], expected, ['/mnt/my films']), undefined);
+  assert.equal(unmountedAbove(['/mnt/my films2'], expected, []), undefined);
+});

@@ -1,0 +1,26 @@
+// Decides whether the agent creates a missing directory that a container mounts. Pure.
+// Guarantees: creates nothing without a grant, nothing in place of a socket or device, and nothing that would stand in for a missing disk.
+import { normalizePath } from '#model/path.ts';
+import { harmlessFiles, isWithin } from './host-access.ts';
+
+/** A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory. */
+const ofOthers = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;
+
+/** `named`: the path in the service; `real`: the same without links. */
+export function mayCreate(named: string, real: string): boolean {
+  return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !ofOthers.test(path));
+}
+
+/** The mount points in a table like /etc/fstab or /proc/mounts. */
+export function mountPointsIn(table: string): string[] {
+  return table.split('\n').flatMap((line) => {
+    const [device = '', point = '', type] = line.trim().split(/\s+/);
+    if (device.startsWith('#') || !point.startsWith('/') || type === 'swap') return [];
+    return normalizePath(point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))));
+  });
+}
+
+/** An expected mount point that is not mounted, and has one of these paths. */
+export function unmountedAbove(paths: readonly string[], expected: readonly string[], mounted: readonly string[]): string | undefined {
+  return expected.find((point) => point !== '/' && !mounted.includes(point) && paths.some((path) => isWithin(path, point)));
+}

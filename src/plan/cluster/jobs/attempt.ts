@@ -12,6 +12,7 @@ import { hashText } from '#plan/cluster/placement/node-usage.ts';
 import { deletionOf, endInstance } from '#plan/cluster/services/ending.ts';
 import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
 import { fateOf, restoreOrphan } from '#plan/cluster/services/orphans.ts';
+import { replaceTakenControl } from '#plan/cluster/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { type BackoffRule, pauseMs } from '#plan/shared/backoff.ts';
 import { type Step, type Task, waitFor, wake } from './step.ts';
@@ -109,7 +110,7 @@ const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pendin
 /** Ends an attempt that can't start. */
 function checkStart(step: Step, task: Task, view: InstanceView): void {
   const { node, record } = view;
-  if (view.isEnding) return;
+  if (view.isEnding || (record.state === 'starting' && replaceTakenControl(step.pass.context, view))) return;
   const isAlive = node.health === 'alive';
   const problem = isAlive ? reasonTextOf(record) : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
   if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);

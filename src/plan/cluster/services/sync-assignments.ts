@@ -1,9 +1,10 @@
 // Updates the assignments of running instances in place if their service changes without a new revision.
 // Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
+import { portsTaken } from '#plan/cluster/placement/ports.ts';
 import { meshModeOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
-import { endingOf, healthNow, type InstanceSpec, managedAssignment, refreshed, specOf, withLocalPorts } from './assignments.ts';
+import { endingOf, healthNow, type InstanceSpec, managedAssignment, meshOf, refreshed, specOf, withLocalPorts } from './assignments.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
@@ -64,6 +65,23 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
   }
   const reason = `its service or its node changed: ${changed(record, next)}`;
   planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
+}
+
+/** Plans another control port for a task that can't start with its own; nothing else of a task ever changes. Returns whether it does. */
+export function replaceTakenControl(context: PlanContext, view: InstanceView): boolean {
+  const { assignment, node, record: instance } = view;
+  const taken = assignment?.record.mesh.control;
+  const use = taken !== undefined && portsTaken(instance).includes(taken) ? context.fleet().use(node.id) : undefined;
+  if (!assignment || !use) return false;
+  const { mesh, run, service } = assignment.record;
+  const { control = taken } = meshOf(use, { name: service }, undefined, run);
+  if (control === undefined || control === taken) return false;
+  const next = { ...assignment.record, mesh: { ...mesh, control } };
+  planAction(context, 'assignment_write', assignment.key, `port ${taken} is in use`, [
+    replace(assignment, next),
+    ...portsWrite(view, next),
+  ]);
+  return true;
 }
 
 /** An instance with host access keeps its probe and its hook, unless its grant covers the new ones. */

@@ -285,7 +285,7 @@ export class MeshAgent implements Serving {
   }
 
   #callerOf(service: MeshService): Caller[] {
-    const { name, allow, cluster } = service.config;
+    const { name, allow, cluster, forwardsDns } = service.config;
     const addresses = this.#ready.get(clusterKey(cluster))?.addresses;
     return addresses
       ? [
@@ -294,6 +294,7 @@ export class MeshAgent implements Serving {
             subnets: allow,
             addresses,
             names: service.names,
+            hasOwnServers: !forwardsDns,
             admits: (socket) => service.admits(socket),
             call: (socket, target) => service.call(socket, target),
           },

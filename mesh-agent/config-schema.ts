@@ -28,6 +28,7 @@ export const schema: ConfigSchema = {
         protocol,
         control_addr: listenAddress,
         control_allow: { type: 'array', items: cidr, default: [] },
+        forward_dns: { type: 'boolean', default: true },
         app_addr: listenAddress,
         mesh_bind_addr: listenAddress,
       },

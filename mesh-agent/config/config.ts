@@ -59,6 +59,8 @@ export interface ServiceConfig {
   control: Address | undefined;
   /** CIDR subnets that may use the control port and the fixed upstream ports, besides loopback and the app's addresses. */
   allow: string[];
+  /** Whether its queries for other names than those of services go to the machine's resolvers. */
+  forwardsDns: boolean;
   /** The ports of each instance, its main port first. */
   instances: InstanceConfig[];
   upstreams: UpstreamConfig[];
@@ -88,6 +90,7 @@ interface ConfigFile {
     protocol: Service['protocol'];
     control_addr?: string;
     control_allow: string[];
+    forward_dns: boolean;
     app_addr?: string;
     mesh_bind_addr?: string;
   };
@@ -109,6 +112,7 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
     protocol: service.protocol,
     control: service.control_addr === undefined ? undefined : addressOf(service.control_addr, file, '$.service.control_addr'),
     allow: service.control_allow.map((subnet, at) => checkSubnet(subnet, file, `$.service.control_allow[${at}]`)),
+    forwardsDns: service.forward_dns,
     instances: [...single, ...found.instance].flatMap((one, at) => portsOf(one, service.protocol, { file, path: `$.instance[${at}]` })),
     upstreams: found.upstream.map((one, at) => ({ ...one, bind: localAddressOf(one.bind, file, `$.upstream[${at}].bind`) })),
     cluster: { ...cluster, chainfire_endpoint: [cluster.chainfire_endpoint].flat() },

@@ -12,6 +12,8 @@ export interface Caller {
   subnets: readonly string[];
   addresses: AddressTable;
   names: NamesOfCaller;
+  /** See `Client`. */
+  hasOwnServers?: boolean;
   /** Whether the service may open another connection; if so, counts it. */
   admits(socket: Socket): boolean;
   /** Serves a connection to another service. */

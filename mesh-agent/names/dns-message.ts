@@ -13,7 +13,7 @@ export interface Query {
   hasEdns: boolean;
 }
 
-export const rcodes = { noError: 0, malformed: 1, failed: 2, noSuchName: 3, notImplemented: 4 } as const;
+export const rcodes = { noError: 0, malformed: 1, failed: 2, noSuchName: 3, notImplemented: 4, refused: 5 } as const;
 export type Rcode = (typeof rcodes)[keyof typeof rcodes];
 
 const headerBytes = 12;

@@ -18,6 +18,8 @@ export interface Client {
   caller: string;
   addresses: AddressTable;
   names: NamesOfCaller;
+  /** The caller has DNS servers of its own. It asks them itself after a refusal, so the sidecar connects to no address that it chose. */
+  hasOwnServers?: boolean;
 }
 
 /** Host names that only the caller's stack knows. */
@@ -29,7 +31,7 @@ export interface NamesOfCaller {
 }
 
 /** What became of a query, for the metrics. */
-type Result = 'service' | 'absent' | 'unknown' | 'forwarded' | 'failed' | 'malformed' | 'over_budget';
+type Result = 'service' | 'absent' | 'unknown' | 'forwarded' | 'refused' | 'failed' | 'malformed' | 'over_budget';
 
 export interface DnsServerOptions extends ForwarderOptions {
   budget: Budget;
@@ -68,7 +70,8 @@ export class DnsServer {
     if (query === undefined) return this.#counted('malformed', undefined);
     if (typeof query === 'number') return this.#counted('malformed', refusal(packet, query));
     const local = await this.#answerLocally(query, client);
-    return local ? this.#counted(local.result, local.answer) : this.#forward(query, client, isLong);
+    if (local) return this.#counted(local.result, local.answer);
+    return client.hasOwnServers ? this.#counted('refused', answerTo(query, rcodes.refused)) : this.#forward(query, client, isLong);
   }
 
   /** Answers the queries of a connection, one after another, until the client ends it or is silent. */

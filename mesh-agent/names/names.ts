@@ -228,7 +228,8 @@ export class Names {
   /** The sender of a DNS query. The machine's own processes may ask too. */
   #clientAt(address: string): Client | undefined {
     const caller = this.#callers.at(address);
-    if (caller) return { caller: caller.service, addresses: caller.addresses, names: caller.names };
+    if (caller)
+      return { caller: caller.service, addresses: caller.addresses, names: caller.names, hasOwnServers: caller.hasOwnServers === true };
     const [addresses] = this.#callers.tables();
     if (!addresses || !this.#isOwnMachine(address)) return undefined;
     const names = { current: () => noStack, loaded: (ms: number) => addresses.waitFor(() => addresses.isKnown, ms) };

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { type Conversion, convertCompose, type ComposeInput } from './convert.ts';
 import { splitWords } from './command-line.ts';
-import { describeFinding } from './file/findings.ts';
+import { describeFinding, groupFindings } from './file/findings.ts';
 import type { FoundFile } from './file/load.ts';
 import { knownKeys } from './service-keys.ts';
 
@@ -57,7 +57,10 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['command: [a, "b c"]', { args: ['a', 'b c'] }],
   [`command: sh -c "a && b 'c'"`, { args: ['sh', '-c', "a && b 'c'"] }],
   ['entrypoint: /run.sh --fast', { command: ['/run.sh', '--fast'] }],
-  ['entrypoint: []\ncommand: [a, b]', { command: ['a'], args: ['b'] }],
+  ['entrypoint: []\ncommand: [a, b]', { command: [''], args: ['a', 'b'] }],
+  ['entrypoint: ""', { command: [''] }],
+  ['command: []', {}],
+  ['command: a && b', { args: ['a'] }],
   ['environment: { A: 1, B: true, C: "", HOME_TOWN: , NONE: }', { env: { A: '1', B: 'true', C: '', HOME_TOWN: 'Bonn' } }],
   ['environment: [A=b=c, HOME_TOWN, NONE]', { env: { A: 'b=c', HOME_TOWN: 'Bonn' } }],
   ['env_file: a.env\nenvironment: [B=3]', { env: { A: '1', B: '3' } }],
@@ -177,6 +180,42 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     { update: { order: 'start-first', max_surge: 2, auto_rollback: true } },
   ],
   ['deploy: { update_config: { parallelism: 0 } }', {}, { update: { order: 'stop-first', max_unavailable: 10_000 } }],
+  ['hostname: Web\ndomainname: example.org', { hostname: 'Web', domainname: 'example.org' }],
+  ['user: ""\nworking_dir: ""\nhostname: ""\nruntime: runc\nipc: shareable\npull_policy: missing', {}],
+  ['attach: false\ndeploy: { endpoint_mode: vip, resources: { reservations: { cpus: "1" } } }', {}],
+  ['environment: [discovery.type=single-node, "a[0]-b=$(date) $5"]', { env: { 'discovery.type': 'single-node', 'a[0]-b': '$(date) $5' } }],
+  ['!!merge <<: { user: app }', { user: 'app' }],
+  [`command: [sh, -c, ${'a'.repeat(100_000)}]`, { args: ['sh', '-c', 'a'.repeat(100_000)] }],
+  ['stop_signal: SIGKILL', { stop_signal: 'SIGKILL' }],
+  ['stop_signal: winch', { stop_signal: 'SIGWINCH' }],
+  ['stop_signal: "37"', { stop_signal: 'SIGRTMIN+3' }],
+  ['stop_signal: "63"', { stop_signal: 'SIGRTMAX-1' }],
+  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'] } }],
+  ['tty: true\nstdin_open: true\nipc: host', { tty: true, stdin_open: true, ipc: 'host' }],
+  ['dns: 10.0.0.1\ndns_search: lan\ndns_opt: ["timeout:1"]', { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['timeout:1'] }],
+  ['cpu_shares: 5\ncpuset: 0-1\nmem_reservation: 8m', { cpu_shares: 5, cpuset: '0-1', memory_reservation_bytes: 8_388_608 }],
+  ['deploy: { resources: { reservations: { memory: 8m } } }', { memory_reservation_bytes: 8_388_608 }],
+  [
+    'cpu_quota: 25000\ncpu_period: 50000\nmem_limit: 8m\nmemswap_limit: 8m',
+    {},
+    { resources: { cpu_millicores: 500, memory_bytes: 8_388_608 } },
+  ],
+  ['logging: { driver: json-file, options: { max-size: 1m, max-file: "10" } }', { log_file_bytes: 1_048_576, log_files: 10 }],
+  [
+    'security_opt: ["seccomp:unconfined", apparmor=unconfined, "label:disable"]',
+    { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } },
+  ],
+  [
+    'devices: ["/dev/a:/dev/b:r", "/dev/c:rw"]',
+    {
+      devices: [
+        { source: '/dev/a', target: '/dev/b', permissions: 'r' },
+        { source: '/dev/c', permissions: 'rw' },
+      ],
+    },
+  ],
+  ['tmpfs: "/run/:exec,size=1m,mode=770"', { tmpfs: [{ path: '/run', size_bytes: 1_048_576, options: ['exec', 'mode=770'] }] }],
+  ['volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 01770 } }]', { tmpfs: [{ path: '/t', options: ['mode=1770'] }] }],
   ['x-mine: { a: 1 }', {}],
 ];
 
@@ -194,7 +233,6 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['network_mode: "service:db"', /network_mode is refused/],
   ['pid: "service:db"', /pid is refused/],
   ['network_mode: host\nports: ["8080:80"]', /the published port of 80 is ignored: on the machine's network/],
-  ['cpu_shares: 5', /^compose.yaml:5: web: cpu_shares is ignored: set cpus$/],
   [
     'enviroment: [A=b]',
     /^compose.yaml:5: web.enviroment is refused: it is not a field of the Compose Specification; did you mean environment\?$/,
@@ -204,19 +242,27 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['extra_hosts: { a: [10.0.0.1, 10.0.0.2] }', /extra_hosts.a: 10.0.0.2 is ignored/],
   ['ports: ["8000-8001:80"]', /the range 8000-8001:80 is ignored: only its first port counts/],
   ['healthcheck:\n  retries: 3\n  tets: a', /^compose.yaml:7: web.healthcheck.tets is refused: .*did you mean test/],
-  ['command: a && b', /^compose.yaml:5: web: "&& b" in command is ignored: there is no shell/],
   ['command: a "b', /command is refused: a quote has no end/],
-  ['command: []', /command is ignored/],
   ['env_file: none.env', /env_file is refused: there is no text file none.env/],
-  ['environment: { a.b: 1 }', /^compose.yaml:5: web: run.env\["a.b"\] is refused/],
   ['environment: [A=$NOTHING]', /NOTHING: the variable is not set/],
-  ['stop_signal: SIGWINCH', /stop_signal is ignored/],
+  ['stop_signal: SIGNONE', /run.stop_signal is refused/],
+  ['working_dir: ./app', /working_dir: Docker needs an absolute path, so \/app is used/],
+  ['hostname: rabbit', /the hostname as an alias is ignored: calls must use web/],
+  ['cpu_shares: 2048', /^compose.yaml:5: web: cpu_shares is ignored: no app gets more/],
+  ['mem_limit: 8m\nmemswap_limit: -1', /memswap_limit is ignored/],
+  ['mem_limit: 8m\nmem_reservation: 9m', /memory_reservation_bytes is refused: it must not be above/],
+  ['dns: [10.0.0.1, 10.0.0.2, 10.0.0.3]', /dns: 10.0.0.3 is ignored/],
+  ['ipc: "service:db"', /ipc is ignored/],
+  ['ipc: host\nsysctls: { kernel.shmmax: 1 }', /would change the whole machine with ipc host/],
+  ['logging: { driver: syslog }', /logging is ignored/],
+  ['logging: { options: { max-size: 2g } }', /logging: 2g is ignored: the nearest allowed value/],
+  ['pull_policy: always', /pull_policy is ignored/],
+  ['security_opt: ["seccomp=own.json"]', /seccomp=own.json is ignored/],
+  ['tmpfs: "/run:rbind"', /options\[0\] is refused/],
   ['stop_grace_period: soon', /"soon" is not a duration/],
   ['shm_size: much', /"much" is not a size/],
   ['ulimits: { rtprio: 5 }', /run.ulimits\[0\].name is refused: it must be one of/],
   ['cap_drop: [CHOWNN]', /cap_drop\[0\] is refused/],
-  ['security_opt: ["label=disable"]', /label=disable is ignored/],
-  ['devices: ["/dev/a:/dev/a:r"]', /r of \/dev\/a is ignored/],
   ['volumes: ["/etc/localtime:/etc/localtime"]', /it becomes read-only, so that it needs no grant/],
   ['volumes: ["./app.conf:/s"]', /can only read it/],
   ['volumes_from: ["container:x"]', /volumes_from is refused: container:x is not a service/],
@@ -237,7 +283,6 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['networks: { default: { aliases: [www, WEB] } }', /the alias www is ignored: calls must use web/],
   ['deploy: { mode: global }', /deploy.mode is refused/],
   ['deploy: { placement: { constraints: [node.role == manager] } }', /node.role == manager is refused/],
-  ['deploy: { resources: { reservations: { cpus: "1" } } }', /reservations.cpus is ignored/],
   ['deploy: { restart_policy: { condition: any } }', /restart_policy is ignored/],
   ['deploy: { update_config: { order: start-first } }\nvolumes: ["data:/a"]', /order is ignored: only one instance/],
   ['build: .', /build: build the image example\/web:1 and push it/],
@@ -248,7 +293,6 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['x-photoncloud: [routes]', /x-photoncloud is refused: it must have fields/],
   ['x-photoncloud: { run: }', /x-photoncloud.run is refused: it must be an object/],
   ['x-photoncloud: { run: { files: [{ path: /a }] } }', /x-photoncloud.run.files\[0\].content is refused: it is missing/],
-  ['environment: { PASSWORD: "a$9secret" }', /^(?!.*secret).*"\$9" is not a variable/],
 ];
 
 for (const [keys, expected] of findings) {
@@ -278,7 +322,7 @@ test('a command is split into words as by Docker Compose', () => {
     [`'a\\b' "x\\ny"`, 'a\\b', 'x\ny'],
     [''],
   ])
-    assert.deepEqual(splitWords(text ?? ''), { words, rest: '', isOpen: false }, text);
+    assert.deepEqual(splitWords(text ?? ''), { words, isOpen: false }, text);
 });
 
 /** The ports of the services by name. */
@@ -470,6 +514,23 @@ volumes: { data: }
   assert.deepEqual(
     records.map(({ name }) => name),
     ['shop-shop-api', 'shop-api'],
+  );
+});
+
+test('in a stack, the name of the service is also valid as its container_name, hostname and alias', () => {
+  const yaml = inService('container_name: web\nhostname: web\nnetworks: { default: { aliases: [web] } }');
+  assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).lines, []);
+});
+
+test('findings that differ only in their service or variable are grouped, but refusals are not', () => {
+  const yaml = `services:
+  a: { image: a, expose: [1], uts: host, user: $ONE, runtime: other }
+  b: { image: a, expose: [1], uts: host, user: $TWO, runtime: other, cgroup: host, cgroup_parent: x }
+`;
+  const grouped = groupFindings(convert({ 'compose.yaml': yaml }).findings);
+  assert.deepEqual(
+    grouped.map(({ line, what }) => `${line} ${what}`),
+    ['2 ONE, TWO', '2 a, b: uts', '2 a: runtime', '3 b: cgroup', '3 b: cgroup_parent', '3 b: runtime'],
   );
 });
 

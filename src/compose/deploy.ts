@@ -16,6 +16,11 @@ export const memory: Rule = (part, scope) => {
   return bytes > 0 ? { resources: { memory_bytes: bytes } } : {};
 };
 
+export const memoryReservation: Rule = (part, scope) => {
+  const bytes = bytesOf(part, 'the reserved memory', scope);
+  return bytes > 0 ? { run: { memory_reservation_bytes: bytes } } : {};
+};
+
 export const pids: Rule = (part, scope) => {
   const limit = numberOf(part, 'pids_limit', scope);
   return limit > 0 ? { run: { sandbox: { pids_limit: limit } } } : {};
@@ -43,14 +48,16 @@ const limits: ReadonlyMap<string, Rule> = new Map([
   ['pids', pids],
 ]);
 
+/** Docker Compose ignores the others too. */
+const reservations: ReadonlyMap<string, Rule> = new Map([
+  ['memory', memoryReservation],
+  ['devices', gpus],
+]);
+
 function resourcesOf(part: Part, scope: Scope): Piece {
   const given = [...fieldsOf(fieldsOf(part).get('limits'))].map(([name, limit]) => limits.get(name)?.(limit, scope) ?? {});
   const reserved = fieldsOf(fieldsOf(part).get('reservations'));
-  for (const [name, amount] of reserved)
-    if (name !== 'devices' && !name.startsWith('x-'))
-      scope.report('ignored', amount, `deploy.resources.reservations.${name}`, 'a machine reserves the limits of an app');
-  const devices = reserved.get('devices');
-  return join([...given, ...(devices ? [gpus(devices, scope)] : [])]);
+  return join([...given, ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {})]);
 }
 
 export function join(pieces: readonly Piece[]): Piece {
@@ -125,7 +132,6 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   ['update_config', updateOf],
   ['restart_policy', ignored('restart_policy', 'apps are restarted whenever they end, after a growing pause')],
   ['rollback_config', ignored('rollback_config', 'a rollback follows the rules of an update')],
-  ['endpoint_mode', ignored('endpoint_mode', 'each service has one address')],
 ]);
 
 export const deploy: Rule = (part, scope) => {

@@ -19,7 +19,8 @@ export const healthcheck: Rule = (part, scope) => {
 
 function commandOf(hasKind: boolean, kind: string, rest: readonly string[]): string[] {
   if (hasKind && kind === 'CMD') return [...rest];
-  return ['/bin/sh', '-c', hasKind ? rest.join(' ') : kind];
+  // As with Docker, further words are the script's $0, $1 and so on.
+  return ['/bin/sh', '-c', ...(hasKind ? rest : [kind])];
 }
 
 /** As for Docker, 0 means the default. */

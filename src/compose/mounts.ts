@@ -41,8 +41,6 @@ function mountOf(item: Part, { report }: Scope): Mount {
   }
   const mount = { source: textOf(keys.get('source')), target: textOf(keys.get('target')), isReadOnly: isOn(keys.get('read_only')) };
   const type = textOf(keys.get('type'));
-  for (const option of [keys.get('consistency'), fieldsOf(keys.get('tmpfs')).get('mode')])
-    if (option) report('ignored', option, `the option ${textOf(option)} of ${mount.target}`, 'the engine of the machine decides');
   for (const kind of ['bind', 'volume'])
     for (const [name, option] of fieldsOf(keys.get(kind)))
       if (name !== 'create_host_path' && !name.startsWith('x-'))
@@ -63,7 +61,11 @@ function volumeOf(item: Part, scope: Scope): Run {
   if (type === 'bind') return bindOf(item, mount, scope);
   if (type === 'tmpfs') {
     const size = fieldsOf(fieldsOf(item).get('tmpfs')).get('size');
-    return { tmpfs: [{ path: target, ...(size && { size_bytes: bytesOf(size, 'volumes.tmpfs.size', scope) }) }] };
+    const mode = fieldsOf(fieldsOf(item).get('tmpfs')).get('mode');
+    const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode);
+    const options = [...(mount.isReadOnly ? ['ro'] : []), ...(mode ? [`mode=${octal}`] : [])];
+    const bytes = size && { size_bytes: bytesOf(size, 'volumes.tmpfs.size', scope) };
+    return { tmpfs: [{ path: target, ...bytes, ...(options.length > 0 && { options }) }] };
   }
   if (type !== 'volume') {
     scope.report('refused', item, 'volumes', `mounts of the type ${type} are not supported`);
@@ -133,10 +135,14 @@ export const tmpfs: Rule = (part, scope) => ({
     tmpfs: itemsOf(part).map((item) => {
       const { modes, source, target } = parseMount(`${textOf(item)}:`);
       const options = [target, ...modes].filter(Boolean).flatMap((option) => option.split(','));
-      const size = options.find((option) => option.startsWith('size='))?.slice('size='.length);
-      for (const option of options)
-        if (!option.startsWith('size=')) scope.report('ignored', item, `the option ${option} of tmpfs`, 'only size has an effect');
-      return { path: source ?? '', ...(size !== undefined && { size_bytes: bytesOf({ ...item, value: size }, 'tmpfs', scope) }) };
+      const isSize = (option: string): boolean => /^size=[^%]*$/.test(option);
+      const size = options.findLast(isSize)?.slice('size='.length);
+      const others = options.filter((option) => !isSize(option));
+      return {
+        path: source?.replace(/(.)\/+$/, '$1') ?? '',
+        ...(size !== undefined && { size_bytes: bytesOf({ ...item, value: size }, 'tmpfs', scope) }),
+        ...(others.length > 0 && { options: others }),
+      };
     }),
   },
 });

@@ -8,6 +8,8 @@ export interface ServiceName {
   record: string;
   /** More names that only its stack knows. */
   aliases: readonly string[];
+  /** The name of the record without that of its stack. */
+  short?: string;
 }
 
 /** Of a DNS label. */
@@ -25,8 +27,8 @@ function hostOf(name: string): string {
 }
 
 /** Whether containers reach the service by a name that they use with Docker. */
-export function isReachedAs({ aliases, record }: ServiceName, name: string): boolean {
-  return [record, ...aliases].includes(hostOf(name));
+export function isReachedAs({ aliases, record, short }: ServiceName, name: string): boolean {
+  return [record, short, ...aliases].includes(hostOf(name));
 }
 
 /** `all`: also the services of other profiles, so that enabling one never changes the names of others. */
@@ -74,9 +76,10 @@ export function recordInStack(stack: string, name: string, all: Fields): string 
 }
 
 function inStack(stack: string, record: string, aliases: readonly string[]): ServiceName {
-  const known = [record, record.slice(stack.length + 1)];
+  const short = record.slice(stack.length + 1);
+  const known = [record, short];
   const isHost = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
-  return { record, aliases: [...new Set(aliases.map(hostOf))].filter((host) => !known.includes(host) && isHost.test(host)) };
+  return { record, short, aliases: [...new Set(aliases.map(hostOf))].filter((host) => !known.includes(host) && isHost.test(host)) };
 }
 
 /** The networks that the service joins. */

@@ -2,7 +2,8 @@
 import type { Run } from '#model/generated.ts';
 import { checkFields } from './check.ts';
 import { command, entrypoint } from './command-line.ts';
-import { cpus, deploy, gpus, join, memory, pids, replicas } from './deploy.ts';
+import { containerKeys } from './container-keys.ts';
+import { cpus, deploy, gpus, memory, pids, replicas } from './deploy.ts';
 import { parseEnvFile } from './file/env-file.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { healthcheck } from './health.ts';
@@ -59,16 +60,6 @@ const environment: Rule = (part, { project }) => {
 
 const labelFile: Rule = (part, scope) => ({ run: { labels: Object.fromEntries(fileVariables(part, 'label_file', scope)) } });
 
-const signals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const;
-
-const stopSignal: Rule = (part, { report }) => {
-  const name = textOf(part).toUpperCase();
-  const signal = signals.find((one) => one === name || one === `SIG${name}`);
-  if (!signal)
-    report('ignored', part, 'stop_signal', `the app gets the signal of its image, or SIGTERM; supported are ${signals.join(', ')}`);
-  return signal ? { run: { stop_signal: signal } } : {};
-};
-
 const ulimits: Rule = (part, scope) => ({
   run: {
     ulimits: [...fieldsOf(part)].map(([name, limit]) => {
@@ -79,31 +70,6 @@ const ulimits: Rule = (part, scope) => ({
 });
 
 const plainCapability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '');
-
-const securityOpt: Rule = (part, { report }) => {
-  const pieces = itemsOf(part).map((item): Piece => {
-    const [, value] = /^no-new-privileges(?:[:=](\w+))?$/.exec(textOf(item)) ?? [];
-    if (textOf(item).startsWith('no-new-privileges')) return { run: { sandbox: { no_new_privileges: value !== 'false' } } };
-    report('ignored', item, `security_opt: ${textOf(item)}`, 'the default profiles of the engine apply');
-    return {};
-  });
-  return join(pieces);
-};
-
-const devices: Rule = (part, { report }) => ({
-  run: {
-    devices: itemsOf(part).map((item) => {
-      const keys = fieldsOf(item);
-      const [first = '', second, access] = textOf(item).split(':');
-      const source = textOf(keys.get('source')) || first;
-      const target = textOf(keys.get('target')) || second;
-      const permissions = textOf(keys.get('permissions')) || access;
-      if (permissions && permissions !== 'rwm')
-        report('ignored', item, `${permissions} of ${source}`, 'the app gets full access to the device');
-      return { source, ...(target && target !== source && { target }) };
-    }),
-  },
-});
 
 /** `after` waits for readiness, or for the success of a job. */
 const dependsOn: Rule = (part, { project, report }) => {
@@ -202,12 +168,10 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     command,
     env_file: envFile,
     environment,
-    user: (part) => ({ run: { user: textOf(part) } }),
-    working_dir: (part) => ({ run: { working_dir: textOf(part) } }),
+    ...containerKeys,
     group_add: (part) => ({ run: { group_add: texts(part) } }),
     init: (part) => (isOn(part) ? { run: { init: true } } : {}),
     read_only: (part) => (isOn(part) ? { run: { sandbox: { read_only_root: true } } } : {}),
-    stop_signal: stopSignal,
     stop_grace_period: (part, scope) => ({ run: { stop_timeout_s: Math.ceil(secondsOf(part, 'stop_grace_period', scope)) } }),
     shm_size: (part, scope) => ({ run: { shm_bytes: bytesOf(part, 'shm_size', scope) } }),
     ulimits,
@@ -217,8 +181,6 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     labels: (part) => ({ run: { labels: textsOf(fieldsOf(part)) } }),
     cap_add: (part) => ({ run: { sandbox: { cap_add: texts(part).map(plainCapability) } } }),
     cap_drop: (part) => ({ run: { sandbox: { cap_drop: texts(part).map(plainCapability) } } }),
-    security_opt: securityOpt,
-    devices,
     gpus,
     tmpfs,
     volumes,

@@ -1,40 +1,22 @@
 // Keys of services that have no equivalent. A key is refused if the app would not work without it, or be less protected than requested.
 import type { Effect } from './file/findings.ts';
 
-const own = 'the agent sets it';
 const engine = 'the engine of the machine decides';
 
 export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: string]> = new Map(
   Object.entries({
     annotations: ['ignored', 'only labels reach the container'],
-    attach: ['ignored', 'photoncloud-ctl logs shows the output'],
     blkio_config: ['ignored', 'there are no limits for disks'],
     cgroup: ['ignored', engine],
     cgroup_parent: ['ignored', engine],
-    cpu_count: ['ignored', 'it is for Windows; set cpus'],
-    cpu_percent: ['ignored', 'it is for Windows; set cpus'],
-    cpu_period: ['ignored', 'set cpus'],
-    cpu_quota: ['ignored', 'set cpus'],
     cpu_rt_period: ['ignored', 'set cpus'],
     cpu_rt_runtime: ['ignored', 'set cpus'],
-    cpu_shares: ['ignored', 'set cpus'],
-    cpuset: ['ignored', 'set cpus'],
     credential_spec: ['ignored', 'it is for Windows'],
-    develop: ['ignored', 'it is for docker compose watch'],
     device_cgroup_rules: ['refused', 'name each device in devices'],
-    dns: ['ignored', 'containers resolve names like their machine; see docs/mesh.md'],
-    dns_opt: ['ignored', 'containers resolve names like their machine; see docs/mesh.md'],
-    dns_search: ['ignored', 'containers resolve names like their machine; see docs/mesh.md'],
-    domainname: ['ignored', own],
     external_links: ['ignored', 'services call each other by name'],
-    hostname: ['ignored', own],
-    ipc: ['ignored', 'each container has its own; raise shm_size if it needs more shared memory'],
     isolation: ['ignored', 'it is for Windows'],
-    logging: ['ignored', `${engine}; photoncloud-ctl logs shows the output`],
     mac_address: ['ignored', engine],
-    mem_reservation: ['ignored', 'a machine reserves the limit; set mem_limit'],
     mem_swappiness: ['ignored', 'containers with a memory limit do not swap'],
-    memswap_limit: ['ignored', 'containers with a memory limit do not swap'],
     models: ['refused', 'there is no model runner'],
     oom_kill_disable: ['ignored', engine],
     oom_score_adj: ['ignored', engine],
@@ -42,14 +24,10 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     post_start: ['refused', 'nothing runs after the start; call it in the command'],
     pre_stop: ['ignored', 'the app gets its stop signal at once'],
     provider: ['refused', 'there are no providers'],
-    pull_policy: ['ignored', 'a tag is resolved once for each revision; photoncloud-ctl rollout restart resolves it again'],
     pull_refresh_after: ['ignored', 'photoncloud-ctl rollout restart resolves a tag again'],
-    runtime: ['refused', `${engine}; for GPUs set gpus`],
-    stdin_open: ['ignored', 'apps have no standard input; photoncloud-ctl debug opens a shell'],
     storage_opt: ['ignored', engine],
-    tty: ['ignored', 'apps have no terminal; photoncloud-ctl debug opens one'],
     use_api_socket: ['refused', 'mount the socket of the engine as a volume'],
     userns_mode: ['ignored', engine],
-    uts: ['ignored', own],
+    uts: ['ignored', 'each container has its own host name; set hostname'],
   } satisfies Record<string, [Effect, string]>),
 );

@@ -169,6 +169,23 @@ export interface ResolvedRun extends t.Run {
   sandbox: Sandbox;
 }
 
+/** Fields that a container gets as they are. */
+const plainOptions = [
+  'ipc',
+  'hostname',
+  'domainname',
+  'dns',
+  'dns_search',
+  'dns_options',
+  'tty',
+  'stdin_open',
+  'cpu_shares',
+  'cpuset',
+  'memory_reservation_bytes',
+  'log_file_bytes',
+  'log_files',
+] as const;
+
 /** Fields without a default that only containers have. */
 export type ContainerOptions = Pick<
   t.Run,
@@ -186,7 +203,11 @@ export type ContainerOptions = Pick<
   | 'tmpfs'
   | 'ulimits'
   | 'working_dir'
-> & { devices?: Required<NonNullable<t.Run['devices']>[number]>[]; files?: (NonNullable<t.Run['files']>[number] & { mode: string })[] };
+  | (typeof plainOptions)[number]
+> & {
+  devices?: (NonNullable<t.Run['devices']>[number] & { target: string })[];
+  files?: (NonNullable<t.Run['files']>[number] & { mode: string })[];
+};
 
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
@@ -194,7 +215,12 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
-    devices: sorted(devices, ({ source, target = source }) => target).map(({ source, target = source }) => ({ source, target })),
+    ...Object.fromEntries(plainOptions.map((field) => [field, run[field]])),
+    devices: sorted(devices, ({ source, target = source }) => target).map(({ permissions = 'rwm', source, target = source }) => ({
+      source,
+      target,
+      ...(permissions !== 'rwm' && { permissions }),
+    })),
     extra_hosts,
     files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444', owner }) => ({
       path,
@@ -212,7 +238,11 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     privileged,
     shm_bytes,
     sysctls,
-    tmpfs: sorted(tmpfs, ({ path }) => path).map(({ path, size_bytes }) => ({ path, ...(size_bytes !== undefined && { size_bytes }) })),
+    tmpfs: sorted(tmpfs, ({ path }) => path).map(({ options: flags = [], path, size_bytes }) => ({
+      path,
+      ...(size_bytes !== undefined && { size_bytes }),
+      ...(flags.length > 0 && { options: flags }),
+    })),
     ulimits: sorted(ulimits, ({ name }) => name).map(({ name, soft, hard = soft }) => ({ name, soft, hard })),
     working_dir,
   };
@@ -259,6 +289,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(pidsLimit !== undefined && { pids_limit: pidsLimit }),
       read_only_root: sandbox.read_only_root ?? false,
       ...(sandbox.strict && { strict: true }),
+      ...(sandbox.unconfined?.length && { unconfined: [...new Set(sandbox.unconfined)].sort() }),
     },
     ...containerOptionsOf(run),
   };

@@ -127,6 +127,8 @@ test('a revision changes with each field that it covers, and with no other field
     { ...base, run: { ...run, devices: [{ source: '/dev/a' }] } },
     { ...base, run: { ...run, devices: [{ source: '/dev/a', target: '/dev/b' }] } },
     { ...base, run: { ...run, gpus: ['all'] } },
+    { ...base, run: { ...run, hostname: 'a' } },
+    { ...base, run: { ...run, dns: ['10.0.0.1'] } },
     { ...base, health: { command: ['a'] } },
     { ...base, health: { command: ['b'] } },
     { ...base, health: { command: ['a'], interval_s: 6 } },

@@ -24,6 +24,19 @@ export const driverFields = [
   'privileged',
   'network',
   'pid',
+  'ipc',
+  'hostname',
+  'domainname',
+  'dns',
+  'dns_search',
+  'dns_options',
+  'tty',
+  'stdin_open',
+  'cpu_shares',
+  'cpuset',
+  'memory_reservation_bytes',
+  'log_file_bytes',
+  'log_files',
 ] as const satisfies readonly (keyof Run)[];
 
 type DriverField = (typeof driverFields)[number];

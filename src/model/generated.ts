@@ -22,19 +22,19 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
- * A TCP port.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "port".
- */
-export type Port = number;
-/**
  * An IPv4 or IPv6 address, without port or zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "ip".
  */
 export type Ip = string;
+/**
+ * A TCP port.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "port".
+ */
+export type Port = number;
 /**
  * A run of a job: a DNS label.
  *
@@ -57,7 +57,7 @@ export type Sha256 = string;
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `privileged`, `network` or `pid`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`.
  *
  * @maxItems 512
  *
@@ -188,7 +188,7 @@ export interface Assignment {
    */
   app?: {
     /**
-     * Address of a process, or of the published port of a container.
+     * An IPv4 or IPv6 address, without port or zone.
      */
     addr: string;
     port: Port;
@@ -261,7 +261,7 @@ export interface Run {
    */
   image?: string;
   /**
-   * Replaces the entrypoint of the image; for a process the program and its first arguments.
+   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments.
    *
    * @minItems 1
    * @maxItems 64
@@ -346,9 +346,9 @@ export interface Run {
    */
   host_port?: number;
   /**
-   * Signal that asks the app to stop. Default: the signal that a container's image declares, or else `SIGTERM`.
+   * Signal that asks the app to stop, such as `SIGINT` or `SIGRTMIN+3`. Default: the signal that a container's image declares, or else `SIGTERM`.
    */
-  stop_signal?: 'SIGTERM' | 'SIGINT' | 'SIGQUIT' | 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2';
+  stop_signal?: string;
   /**
    * Seconds between the stop signal and SIGKILL.
    */
@@ -389,6 +389,12 @@ export interface Run {
      * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
      */
     strict?: boolean;
+    /**
+     * Security profiles of the engine that do not apply to the container. They need a grant.
+     *
+     * @maxItems 3
+     */
+    unconfined?: ('seccomp' | 'apparmor' | 'selinux')[];
   };
   /**
    * Working directory in the container. Default: that of the image.
@@ -435,6 +441,14 @@ export interface Run {
      * Maximum size in bytes. Default: half of the machine's memory.
      */
     size_bytes?: number;
+    /**
+     * Mount options, such as `exec`, `mode=1770` or `uid=1000`. Default: `noexec`, `nosuid` and `nodev`.
+     *
+     * @maxItems 16
+     *
+     * Items: A mount option of tmpfs
+     */
+    options?: string[];
   }[];
   /**
    * Whether the container also gets an IPv6 address, for apps that listen on :: or ::1 and for calls to IPv6 hosts. Default: false.
@@ -521,6 +535,10 @@ export interface Run {
      * Absolute path inside the container. Default: source.
      */
     target?: string;
+    /**
+     * What the app may do with it: `r` read, `w` write, `m` create. Default: `rwm`.
+     */
+    permissions?: string;
   }[];
   /**
    * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
@@ -540,6 +558,68 @@ export interface Run {
    * `host`: the container sees the machine's processes. Needs a grant.
    */
   pid?: 'host';
+  /**
+   * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
+   */
+  ipc?: 'host';
+  /**
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   */
+  hostname?: string;
+  /**
+   * Domain of the host name.
+   */
+  domainname?: string;
+  /**
+   * DNS servers for all names but those of services. Default: those of the machine.
+   *
+   * @maxItems 2
+   */
+  dns?: Ip[];
+  /**
+   * Search domains; `.` for none. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: A domain
+   */
+  dns_search?: string[];
+  /**
+   * Options for /etc/resolv.conf, such as `timeout:1`. Default: those of the machine.
+   *
+   * @maxItems 32
+   *
+   * Items: An option of resolv.conf
+   */
+  dns_options?: string[];
+  /**
+   * Gives the app a terminal for its input and output.
+   */
+  tty?: boolean;
+  /**
+   * Keeps the standard input open, so that an app that reads it waits instead of ending.
+   */
+  stdin_open?: boolean;
+  /**
+   * Weight of the container while the CPUs are busy. It can only be lowered from the usual 1024.
+   */
+  cpu_shares?: number;
+  /**
+   * The CPUs on which the container may run, such as `0-2,5`. Default: all.
+   */
+  cpuset?: string;
+  /**
+   * If the machine is short of memory, the kernel first reclaims what the container uses beyond this. Placement does not count it.
+   */
+  memory_reservation_bytes?: number;
+  /**
+   * Size of each file of the container's output, if the engine's log driver is `json-file`. Default: 16 MiB.
+   */
+  log_file_bytes?: number;
+  /**
+   * Number of these files. Default: 2.
+   */
+  log_files?: number;
 }
 /**
  * Resources: of an instance its limits, which placement reserves; of a node its capacity.

@@ -2,7 +2,7 @@
 import { sha256Hex } from './digest.ts';
 
 /** Longest host name in Linux. Docker does not limit container names, but uses them as host names. */
-export const longestHostName = 63;
+const longestHostName = 63;
 
 /** Shortens a name that is too long: its start, then its digest. */
 export function shortened(name: string, limit: number): string {
@@ -11,6 +11,11 @@ export function shortened(name: string, limit: number): string {
 
 export function containerName(cluster: string, instance: string): string {
   return shortened(`pc-${cluster}-${instance}`, longestHostName);
+}
+
+/** The default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
+export function hostnameOf(service: string, slot: number): string {
+  return shortened(`${service}-${slot}`, longestHostName);
 }
 
 /** Prefix of app processes, which distinguishes them from the agent, the sidecar and Caddy. */

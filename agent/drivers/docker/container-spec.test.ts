@@ -55,6 +55,15 @@ test("NVIDIA's runtime gets only the granted GPUs, whatever the variables of ima
   assert.deepEqual(debugContainerBody(shell).Env, ['NVIDIA_VISIBLE_DEVICES=void']);
 });
 
+test('the limits of a container and of its output are in the request, and its output is bounded without them', () => {
+  const hostOf = (container: NonNullable<UnitSpec['container']>) =>
+    containerBody(unitSpec({ container }), {}, { cpus: 1, logs: 'json-file', readsFiles: true }).HostConfig;
+  const host = hostOf({ cpu_shares: 5, memory_reservation_bytes: 8_388_608, log_file_bytes: 4096, log_files: 9 });
+  assert.deepEqual([host?.CpuShares, host?.MemoryReservation], [5, 8_388_608]);
+  assert.deepEqual(host?.LogConfig?.Config, { 'max-size': '4096', 'max-file': '9' });
+  assert.deepEqual(hostOf({})?.LogConfig?.Config, { 'max-size': '16m', 'max-file': '2' });
+});
+
 test('each published port of an app has its own binding', () => {
   const publish = { addr: '127.0.0.1', port: 20_001, containerPort: 80 };
   const extra = { addr: '127.0.0.1', port: 8443, containerPort: 443 };
@@ -133,6 +142,7 @@ test("a node's policy refuses a shell beside an app whose access it no longer al
     policyRefusal({ host_access: [], strict: true }, { run: debugRunOf('busybox', { Config: { User: '' }, HostConfig }) })?.value;
   assert.equal(refusalOf({ NetworkMode: 'bridge', CapAdd: ['CAP_KILL', 'CHOWN'] }), undefined);
   const apps = [{ PidMode: 'host' }, { NetworkMode: 'host' }, { Privileged: true }, { CapAdd: ['SYS_ADMIN'] }];
+  assert.deepEqual([{ IpcMode: 'host' }, { SecurityOpt: ['label=disable'] }].map(refusalOf), ['ipc', 'unconfined:selinux']);
   assert.deepEqual(apps.map(refusalOf), ['pid', 'network', 'privileged', 'capability:SYS_ADMIN']);
 });
 

@@ -2,7 +2,7 @@
 // Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names. With the `json-file` log
 // driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
-import { longestHostName, shortened } from '#model/unit-names.ts';
+import { shortened } from '#model/unit-names.ts';
 import type { ContainerOptions } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
 import type { PublishedPort, UnitCheck } from '#plan/shared/unit.ts';
@@ -24,8 +24,6 @@ const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
 const leastMillicores = 10;
 const tmpfsBytes = 67_108_864;
-/** The same limit as for the process driver. Other log drivers reject these options or have their own limits. */
-const boundedLogs = { LogConfig: { Type: 'json-file', Config: { 'max-size': '16m', 'max-file': '2' } } };
 
 /** The name has cluster, node and service, so that two agents on one engine never share a network. Ids have no `_`, so names are unique. */
 export function networkName(cluster: string, node: string, service: string): string {
@@ -64,19 +62,38 @@ function nanoCpus(millicores: number, cpus: number): number {
 function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
   const { network, pid, privileged, shm_bytes = 0, sysctls = {}, ulimits = [] } = limits;
   return {
-    Devices: devices.map(({ source, target }) => ({ PathOnHost: source, PathInContainer: target, CgroupPermissions: 'rwm' })),
+    Devices: devices.map(({ permissions = 'rwm', source, target }) => ({
+      PathOnHost: source,
+      PathInContainer: target,
+      CgroupPermissions: permissions,
+    })),
     DeviceRequests: gpus.length === 0 ? [] : [{ DeviceIDs: gpus, Capabilities: [['gpu']] }],
     ExtraHosts: Object.entries(extra_hosts).map(([name, address]) => `${name}:${address}`),
     GroupAdd: group_add,
     ...(init && { Init: true }),
     ...(network && { NetworkMode: network }),
     ...(pid && { PidMode: pid }),
+    ...(limits.ipc && { IpcMode: limits.ipc }),
+    ...(limits.cpu_shares && { CpuShares: limits.cpu_shares }),
+    ...(limits.cpuset && { CpusetCpus: limits.cpuset }),
+    ...(limits.memory_reservation_bytes && { MemoryReservation: limits.memory_reservation_bytes }),
+    ...(limits.dns_search && { DnsSearch: limits.dns_search }),
+    ...(limits.dns_options && { DnsOptions: limits.dns_options }),
     ...(privileged && { Privileged: true }),
     ShmSize: shm_bytes,
     Sysctls: sysctls,
     Ulimits: ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
   };
 }
+
+/** By default, the same limit as for the process driver. Other log drivers reject these options or have their own limits. */
+function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOptions): HostConfig {
+  return { LogConfig: { Type: 'json-file', Config: { 'max-size': String(size ?? '16m'), 'max-file': String(files) } } };
+}
+
+/** The security option that turns each profile off. */
+const withoutProfile = { seccomp: 'seccomp=unconfined', apparmor: 'apparmor=unconfined', selinux: 'label=disable' } as const;
+const profiles = Object.keys(withoutProfile) as (keyof typeof withoutProfile)[];
 
 /** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
@@ -90,7 +107,10 @@ function envOf(env: Record<string, string>, { gpus = [], privileged }: Container
 
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
 function tmpfsOf({ container = {}, sandbox, secretFiles, volumes }: UnitSpec): Record<string, string> {
-  const own = (container.tmpfs ?? []).map(({ path, size_bytes: size }) => [path, size === undefined ? '' : `size=${size}`]);
+  const own = (container.tmpfs ?? []).map(({ options = [], path, size_bytes: size }) => [
+    path,
+    [...options, ...(size === undefined ? [] : [`size=${size}`])].join(),
+  ]);
   const hasTmp = [...volumes, ...secretFiles].some(({ target }) => target === '/tmp');
   const standard = sandbox.readOnlyRoot && !hasTmp ? { '/tmp': `rw,nosuid,nodev,size=${tmpfsBytes},mode=1777` } : {};
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
@@ -141,6 +161,7 @@ export function containerBody(
 ): ContainerCreateOptions {
   const { address, container = {}, dns, publish, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
+  const servers = [...(dns ?? []), ...(container.dns ?? [])];
   const ports = [publish ?? [], spec.publishExtra ?? []].flat();
   const exposed = <T>(valueOf: (port: PublishedPort) => T): Record<string, T> =>
     Object.fromEntries(ports.map((port) => [`${port.containerPort}/tcp`, valueOf(port)]));
@@ -148,14 +169,17 @@ export function containerBody(
   const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
   return {
     Image: spec.image ?? '',
-    // On the machine's network, it has the machine's name.
-    ...(container.network === 'host' ? {} : { Hostname: shortened(spec.labels.instance, longestHostName) }),
+    ...(container.hostname && { Hostname: container.hostname }),
+    ...(container.domainname && { Domainname: container.domainname }),
+    ...(container.tty && { Tty: true }),
+    ...(container.stdin_open && { OpenStdin: true }),
     Labels: { ...container.labels, ...labels },
     Env: envOf({ ...spec.env, ...secretEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
     ...(healthcheck && { Healthcheck: healthcheck }),
-    ...(spec.command ? { Entrypoint: spec.command } : {}),
+    // With `['']`, Docker would drop the image's command too.
+    ...(spec.command ? { Entrypoint: spec.command.join() === '' ? [] : spec.command } : {}),
     // An empty list would remove the image's own arguments.
     ...(spec.args?.length ? { Cmd: spec.args } : {}),
     ...(spec.user ? { User: spec.user } : {}),
@@ -164,10 +188,13 @@ export function containerBody(
     HostConfig: {
       // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
       RestartPolicy: { Name: 'no' },
-      ...(logs === 'json-file' ? boundedLogs : {}),
+      ...(logs === 'json-file' ? boundedLogs(container) : {}),
       CapDrop: ['ALL'],
       CapAdd: sandbox.capAdd,
-      SecurityOpt: sandbox.noNewPrivileges ? ['no-new-privileges'] : [],
+      SecurityOpt: [
+        ...(sandbox.noNewPrivileges ? ['no-new-privileges'] : []),
+        ...(sandbox.unconfined ?? []).map((profile) => withoutProfile[profile]),
+      ],
       ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
       ReadonlyRootfs: sandbox.readOnlyRoot,
       Tmpfs: tmpfsOf(spec),
@@ -184,7 +211,7 @@ export function containerBody(
       ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
       ...(ports.length > 0 ? { PortBindings: exposed(({ addr, port }) => [{ HostIp: addr, HostPort: String(port) }]) } : {}),
       ...(network ? { NetworkMode: network } : {}),
-      ...(dns && resolvConf === undefined ? { Dns: dns } : {}),
+      ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
   };
@@ -217,12 +244,14 @@ function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): 
 
 /** A shell as the node's policy sees it: it has the access to the machine that it shares with its app, or gets by taking the app over. */
 export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']): Run {
+  const unconfined = profiles.filter((profile) => ((host.SecurityOpt ?? []) as string[]).includes(withoutProfile[profile]));
   return {
     driver: 'docker',
     image,
-    sandbox: { strict: true, cap_add: ((host.CapAdd ?? []) as string[]).map((name) => name.replace(/^CAP_/, '')) },
+    sandbox: { strict: true, cap_add: ((host.CapAdd ?? []) as string[]).map((name) => name.replace(/^CAP_/, '')), unconfined },
     ...(host.NetworkMode === 'host' && { network: 'host' }),
     ...(host.PidMode === 'host' && { pid: 'host' }),
+    ...(host.IpcMode === 'host' && { ipc: 'host' }),
     ...(host.Privileged && { privileged: true }),
   };
 }

@@ -2,6 +2,7 @@
 // Guarantees: changes only containers and networks with this cluster's and node's labels. Never uses exec. Publishes ports only on the
 // requested address. Every call has a timeout.
 // The caller must: cancel its subscriptions, or the process does not exit.
+import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
@@ -19,7 +20,7 @@ import { DockerNetworks } from './networks.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
 import { outputBytes, outputOf } from '#agent/processes/output.ts';
-import { withoutHeads } from './stream.ts';
+import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
@@ -442,10 +443,11 @@ class DockerEngine implements ContainerEngine {
   }
 
   async output(id: string): Promise<Output> {
-    if (!(await this.#present(id))) return { text: '', cut: false };
+    const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
+    if (!found) return { text: '', cut: false };
     try {
-      const stream = await this.#ask.getContainer(id).logs({ stdout: true, stderr: true, follow: false, tail: outputLines });
-      const bytes = withoutHeads(Buffer.from(stream));
+      const stream = await buffer(await openLogs(this.#ask.getContainer(id), { follow: false, tail: outputLines }));
+      const bytes = found.Config.Tty ? stream : withoutHeads(stream);
       // The engine returned as many lines as requested, so there may be earlier ones.
       const lines = bytes.subarray(-outputBytes).toString('latin1').split('\n').length - 1;
       return outputOf(bytes, lines >= outputLines);

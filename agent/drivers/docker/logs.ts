@@ -1,7 +1,6 @@
 // The output of this node's containers, from the engine's own logs.
 // Guarantees: a reader that is slow affects neither the container nor other readers. After a lost connection, and when the container starts
 // again, a follower continues after the last line.
-import type { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import type { Clock } from '#platform/ports.ts';
 import { containerName } from '#model/unit-names.ts';
@@ -10,6 +9,7 @@ import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts'
 import { dockerClient } from './client.ts';
 import { labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
+import { openLogs } from './stream.ts';
 
 export interface DockerLogsOptions {
   /** Default: DOCKER_HOST, or Docker's default socket. */
@@ -23,8 +23,6 @@ export interface DockerLogsOptions {
 const againMs = 500;
 /** The position of the last line can depend on the lines before it. */
 const lastLines = 100;
-
-type Dial = (options: object, done: (error: unknown, stream: Readable) => void) => void;
 
 export class DockerLogs {
   readonly #options: DockerLogsOptions;
@@ -72,42 +70,18 @@ export class DockerLogs {
 
   async *#lines(
     container: Docker.Container,
-    options: { since: string | undefined; follow: boolean; tail?: number },
+    { since, ...options }: { since: string | undefined; follow: boolean; tail?: number },
     signal: AbortSignal,
   ): AsyncGenerator<ReturnType<DockerFrames['push']>> {
     const frames = new DockerFrames();
     try {
-      const stream = await this.#open(container, options, signal);
+      const stream = await openLogs(container, { ...options, ...(since !== undefined && { since }), timestamps: true }, signal);
       for await (const chunk of stream) yield frames.push(chunk as Buffer);
     } catch (error) {
       if (signal.aborted || statusOf(error) === 404) return;
       // The connection of a follower may end at any time.
       if (!options.follow) throw engineError(error, `read the output of container ${container.id}`);
     }
-  }
-
-  /** As `container.logs`, which would keep the whole output in memory unless it follows. */
-  #open(
-    container: Docker.Container,
-    { follow, since, tail }: { since: string | undefined; follow: boolean; tail?: number },
-    signal: AbortSignal,
-  ) {
-    const options = {
-      stdout: true,
-      stderr: true,
-      timestamps: true,
-      follow,
-      ...(since !== undefined && { since }),
-      ...(tail !== undefined && { tail }),
-    };
-    const modem = container.modem as { dial: Dial };
-    const statusCodes = { 200: true, 404: 'no such container', 500: 'server error' };
-    return new Promise<Readable>((resolve, reject) => {
-      modem.dial(
-        { path: `/containers/${container.id}/logs?`, method: 'GET', isStream: true, abortSignal: signal, statusCodes, options },
-        (error, stream) => (error ? reject(error) : resolve(stream)),
-      );
-    });
   }
 
   async #exists(container: Docker.Container): Promise<boolean> {

@@ -1,5 +1,6 @@
 // What an app sees of the fields of `run`, in containers of a real engine.
 import assert from 'node:assert/strict';
+import { readFileSync, statSync } from 'node:fs';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -55,6 +56,7 @@ function create(engine: ContainerEngine, script: string, given: Run): Promise<st
       noNewPrivileges: sandbox.no_new_privileges,
       ...(sandbox.pids_limit !== undefined && { pidsLimit: sandbox.pids_limit }),
       readOnlyRoot: sandbox.read_only_root,
+      ...(sandbox.unconfined && { unconfined: sandbox.unconfined }),
     },
     container: containerOptionsOf(run),
   });
@@ -78,6 +80,7 @@ async function printed(script: string, run: Run = {}): Promise<string[]> {
 }
 
 test('an app sees the effect of each field', async () => {
+  const [ownSeccomp] = /Seccomp:.*/.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
   const cases: [script: string, run: Run, expected: RegExp][] = [
     ['pwd', { working_dir: '/www' }, /^\/www$/],
     ['grep " /cache " /proc/mounts', { tmpfs: [{ path: '/cache', size_bytes: 1_048_576 }] }, /^tmpfs \/cache tmpfs rw,.*size=1024k/],
@@ -94,6 +97,19 @@ test('an app sees the effect of each field', async () => {
     ],
     ['/busybox stat -c %t:%T /dev/mine', { devices: [{ source: '/dev/zero', target: '/dev/mine' }] }, /^1:5$/],
     ['grep Groups: /proc/self/status', { group_add: ['44'], user: '1000' }, /\b44\b/],
+    ['echo $(/busybox hostname -f) $(cat /proc/sys/kernel/domainname)', { hostname: 'a', domainname: 'b.c' }, /^a\.b\.c b\.c$/],
+    ['test -t 1 && echo 1', { tty: true }, /^1$/],
+    ['/busybox timeout 1 /busybox cat; echo $?', { stdin_open: true }, /^(143|Terminated)$/],
+    [
+      'echo $(grep -v ^# /etc/resolv.conf)',
+      { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['rotate'] },
+      /^(?=.*10\.0\.0\.1)(?=.*search lan).*rotate/,
+    ],
+    ['grep " /t " /proc/mounts', { tmpfs: [{ path: '/t', options: ['exec', 'uid=70'] }] }, /^(?!.*noexec).*uid=70/],
+    ['grep Cpus_allowed_list /proc/self/status', { cpuset: '0' }, /\t0$/],
+    ['grep Seccomp: /proc/self/status', { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } }, new RegExp(`^${ownSeccomp}$`)],
+    ['/busybox readlink /proc/self/ns/ipc | /busybox tr -dc 0-9', { ipc: 'host' }, new RegExp(`^${statSync('/proc/self/ns/ipc').ino}$`)],
+    ['(: >/dev/mine) 2>&1', { devices: [{ source: '/dev/fuse', target: '/dev/mine', permissions: 'r' }] }, /not permitted/],
   ];
   for (const [script, run, expected] of cases) {
     const lines = await printed(`export PATH=/; for c in cat grep tail; do alias $c="/busybox $c"; done\n${script}`, run);

@@ -95,12 +95,12 @@ test('compose convert prints documents for apply, and its findings to stderr', a
   const file = join(directory, 'compose.yaml');
   writeFileSync(
     file,
-    'services:\n  web: { image: "web:$TAG", ports: ["80:8080"], tty: true }\n  job: { image: a, healthcheck: { disable: true }, entrypoint: a }\n',
+    'services:\n  web: { image: "web:$TAG", ports: ["80:8080"], uts: host }\n  job: { image: a, healthcheck: { disable: true }, entrypoint: a }\n',
   );
   const run = (...args: string[]) => runHere(['compose', 'convert', '-f', file, ...args], { env: { TAG: '1' } });
   const { ended, printed } = run('--environment', 'prod');
   assert.equal(await ended, 0);
-  assert.match(printed.err, /compose.yaml:2: web: tty is ignored: .*\n.*compose.yaml:3: job: no port is known/);
+  assert.match(printed.err, /compose.yaml:2: web: uts is ignored: .*\n.*compose.yaml:3: job: no port is known/);
   const inStack = run('--stack', 'shop');
   assert.equal(await inStack.ended, 0);
   assert.match(inStack.printed.out, /^name: shop-web\n[^]*^stack: shop\n/m);

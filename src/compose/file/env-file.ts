@@ -1,9 +1,8 @@
 // Reads env files: lines of NAME=value, with quotes, comments and variables.
 import { interpolate, type Interpolation, overlay } from './interpolate.ts';
 
-const entry =
-  /^[^\S\n]*(?:export[^\S\n]+)?([A-Za-z_][\w.-]*)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
-const rawEntry = /^([A-Za-z_][\w.-]*)(?:=([^\r\n]*))?\r?$/gm;
+const entry = /^[^\S\n]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
+const rawEntry = /^([\w.[\]-]+)(?:=([^\r\n]*))?\r?$/gm;
 /** A dollar sign after a backslash is no variable. */
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' };
 
@@ -23,7 +22,8 @@ function valueOf(given: string, earlier: ReadonlyMap<string, string>, context: I
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
   const plain = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
   const variables = overlay(context.variables, earlier);
-  const template = plain ?? given.replace(/\s#.*$/, '').trim();
+  // As for Compose, only a space after a value starts a comment: `A= # b` has the value `# b`.
+  const template = plain ?? text.replace(/ #.*$/, '').trim();
   let isValid = true;
   const refuse = (why: string): void => {
     isValid = false;

@@ -34,6 +34,21 @@ export function sortFindings(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => files.indexOf(a.file) - files.indexOf(b.file) || a.line - b.line);
 }
 
+/** Joins the findings that differ only in their service or variable, at the first one's line. Each refusal keeps its own line. */
+export function groupFindings(findings: readonly Finding[]): Finding[] {
+  const parts = findings.map((finding) => {
+    const [subject = '', ...key] = finding.what.split(': ');
+    return { finding, subject, key };
+  });
+  const groups = Map.groupBy(parts, ({ finding: { effect, why }, key }, at) =>
+    effect === 'refused' ? at : JSON.stringify([effect, key, why]),
+  );
+  return [...groups.values()].flatMap((group) => {
+    const subjects = [...new Set(group.map(({ subject }) => subject))].join(', ');
+    return group.slice(0, 1).map(({ finding, key }) => ({ ...finding, what: [subjects, ...key].join(': ') }));
+  });
+}
+
 /** One line: `compose.yaml:12: web.privileged is refused: …`. */
 export function describeFinding({ effect, file, line, what, why }: Finding): string {
   return `${file}:${line}: ${what}${effect === 'note' ? '' : ` is ${effect}`}: ${why}`;

@@ -44,21 +44,21 @@ export function interpolate(text: string, context: Interpolation, depth = 0): st
     }
     simple.lastIndex = found + 1;
     const [name = ''] = simple.exec(text) ?? [];
-    if (name === '') context.refuse(`${JSON.stringify(text.slice(found, found + 2))} is not a variable; write $$ for a dollar sign`);
-    result += name === '$' ? '$' : name && valueOf(name, context);
+    result += name === '$' || name === '' ? '$' : valueOf(name, context);
     at = found + 1 + name.length;
   }
   return result + text.slice(at);
 }
 
-/** The position of the brace that closes the variable at `start`; -1 if there is none. */
+/** The position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if there is none. */
 function closingBrace(text: string, start: number): number {
   let open = 0;
   for (let at = start; at < text.length; at++) {
-    if (text.startsWith('${', at)) open++;
+    if (text[at] === '{') open++;
     else if (text[at] === '}' && --open === 0) return at;
   }
-  return -1;
+  const last = text.lastIndexOf('}');
+  return last > start ? last : -1;
 }
 
 /** The value of what is in braces: `NAME`, or `NAME:-default` and its relatives. */

@@ -6,6 +6,8 @@ import { type Fields, fieldsOf, isList, type Part, type Source } from './part.ts
 
 const mostValues = 100_000;
 const mostNested = 100;
+/** `!!merge <<`, as yq writes it. */
+const mergeTag = 'tag:yaml.org,2002:merge';
 
 /** `expand` replaces the variables in a text. */
 export type Expand = (text: string, at: Pick<Part, 'source' | 'line'>) => string;
@@ -75,7 +77,7 @@ class Reader {
       const line = this.#lineOf(key, 1);
       const part = this.read(value as Node | null, line, depth + 1);
       const name = isScalar(key) ? String(key.value) : '';
-      if (name === '<<') merged.push(...(isList(part) ? part.value : [part]));
+      if (name === '<<' || (isScalar(key) && key.tag === mergeTag)) merged.push(...(isList(part) ? part.value : [part]));
       else fields.set(name, part);
     }
     for (const base of merged) for (const [name, part] of fieldsOf(base)) if (!fields.has(name)) fields.set(name, part);

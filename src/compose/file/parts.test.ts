@@ -32,6 +32,8 @@ for (const [text, expected] of [
   ['${NONE:-${EMPTY:-${A}}}!', 'a!'],
   ['${NONE:-a b:c}', 'a b:c'],
   ['${NONE:-}', ''],
+  ['$(date) $5 $', '$(date) $5 $'],
+  ['${NONE:-{a}b} ${A:-{}}', '{a}b a'],
 ] as const) {
   test(`variables: ${text} becomes ${expected}`, () => {
     const complaints: string[] = [];
@@ -45,7 +47,6 @@ for (const [text, expected] of [
   ['${NONE:?set a password}', /^the variable NONE is required: set a password$/],
   ['${EMPTY:?$A}', /^the variable EMPTY is required: a$/],
   ['${NONE?}', /is required: set it in \.env$/],
-  ['cost: $5', /^"\$5" is not a variable; write \$\$/],
   ['${A/b/c}', /"\$\{A\/b\/c\}" is not a variable/],
   ['x${A', /has no closing brace$/],
   ['${A:-'.repeat(100) + '}'.repeat(100), /^$/],
@@ -66,7 +67,9 @@ test('any text is interpolated', () => {
 for (const [line, value] of [
   ['X=a b # comment', 'a b'],
   ['X=a#b', 'a#b'],
-  ['X= # comment', ''],
+  ['X= # comment', '# comment'],
+  ['X=a\t# b', 'a\t# b'],
+  ['X=a$!b$A', 'a$!ba'],
   ['X=', ''],
   ['export X = a', 'a'],
   ['X: a', 'a'],
@@ -86,7 +89,7 @@ for (const [line, value] of [
 
 test('a password with a dollar sign is kept as it is, and variables can not grow without end', () => {
   const complaints: string[] = [];
-  assert.equal(parseEnvFile('X=a$!b', context(complaints)).get('X'), 'a$!b');
+  assert.equal(parseEnvFile('X=a${!}b', context(complaints)).get('X'), 'a${!}b');
   assert.match(complaints.join(), /is not a variable/);
   const doubling = Array.from({ length: 60 }, (_, at) => `X${at + 1}=$X${at}$X${at}`).join('\n');
   const found = parseEnvFile(`X0=0123456789\n${doubling}`, context());

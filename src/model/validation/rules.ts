@@ -146,8 +146,14 @@ function checkDriver(run: Run, refuse: Refuse): void {
   }
 }
 
+/** The helper that waits for a process survives only these, and SIGKILL ends both anyway. */
+const processSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGKILL'];
+
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
+  const { stop_signal: signal } = run;
+  if (signal !== undefined && !abilitiesOf(run).isContainer && !processSignals.includes(signal))
+    refuse('$.run.stop_signal', signal, 'enum', `of a process must be one of ${processSignals.join(', ')}; found ${signal}`);
   for (const [at, volume] of (run.volumes ?? []).entries()) {
     if (!abilitiesOf(run).isContainer && volume.source !== volume.target)
       refuse(

@@ -42,6 +42,11 @@ function checkTexts(run: Run, health: Service['health'], refuse: Refuse): void {
   for (const [path, text] of [...textsOf('$.run', run), ...textsOf('$.health.command', health?.command)]) {
     if (text.includes('\0')) refuse(path, text, 'must not contain a null byte; remove it');
   }
+  const words = [...textsOf('$.run', { command: run.command, args: run.args }), ...textsOf('$.health.command', health?.command)];
+  for (const [path, text] of words) {
+    const length = Buffer.byteLength(text);
+    if (length > longestString) refuse(path, text, `has ${length} bytes; the kernel allows at most ${longestString}`);
+  }
   const bytes = Buffer.byteLength(JSON.stringify(run));
   if (bytes > largestRun)
     refuse('$.run', run, `has ${bytes} bytes, most of them in ${largestPart(run, '$.run')}; at most ${largestRun} are allowed`);
@@ -87,6 +92,13 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < leastMemory)
     refuse('$.resources.memory_bytes', memory, `must be at least ${leastMemory} for a container; found ${memory}`);
+  const reserved = run.memory_reservation_bytes ?? 0;
+  if (memory !== undefined && reserved > memory)
+    refuse('$.run.memory_reservation_bytes', reserved, `must not be above resources.memory_bytes (${memory}); found ${reserved}`);
+  for (const [name, value] of Object.entries(run.sysctls ?? {})) {
+    if (run.ipc === 'host' && !name.startsWith('net.'))
+      refuse(childPath('$.run.sysctls', name), value, 'would change the whole machine with ipc host; set it on the machine instead');
+  }
   const [volume] = dataVolumes(run);
   if (update?.order === 'start-first' && volume)
     refuse(

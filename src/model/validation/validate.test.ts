@@ -211,6 +211,11 @@ describe('a service that breaks a rule across its fields is refused', () => {
       { run: { image: 'x', volumes: [{ source: 'a', target: '/a' }], secret_files: [{ source: '/b', target: '/a' }] } },
       '$.run.secret_files[0].target',
     ],
+    [
+      'a process with a signal that would end its waiter',
+      { run: { driver: 'process', command: ['/a'], stop_signal: 'SIGALRM' } },
+      '$.run.stop_signal',
+    ],
     ['a process with a field of containers', { run: { driver: 'process', command: ['/a'], shm_bytes: 4096 } }, '$.run.shm_bytes'],
     [
       'a file in the place of a tmpfs',
@@ -346,6 +351,7 @@ test('a value that prevents every start is refused in input, with the field and 
     [container({ args: ['a', '\0'] }), '$.run.args[1]', /null byte/],
     [{ run: { driver: 'process', command: ['/bin/a\0'] } }, '$.run.command[0]', /null byte/],
     [container({ env: { A: '\u{1f600}'.repeat(32_768) } }), '$.run.env.A', /has 131074 bytes with its name; .* at most 131071$/],
+    [container({ args: ['\u{1f600}'.repeat(32_768)] }), '$.run.args[0]', /has 131072 bytes; .* at most 131071$/],
     [container({ env: variables(40, 30_000) }), '$.run', /most of them in \$\.run\.env; at most 1048576/],
     [container({ env: variables(100, 30_000) }), '$', /at most 1468006 bytes .*; most of it is \$\.run\.env$/],
     [container({ image: 'Example:1' }), '$.run.image', /such as/],

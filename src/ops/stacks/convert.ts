@@ -1,6 +1,7 @@
 // Converts a bundle of compose files to records.
 import { checkBundle, type ComposeBundle, imagesOf, inputOf, isRefused } from '#compose/bundle.ts';
 import { type Conversion, convertCompose } from '#compose/convert.ts';
+import { groupFindings } from '#compose/file/findings.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
@@ -43,7 +44,7 @@ export function* convertRecords(
   }
   const imageVolumes = yield* readImageVolumes(bundle, result, running);
   result = convertCompose({ ...input, exposed, imageVolumes });
-  for (const finding of result.findings) yield { type: 'finding', ...finding };
+  for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   return result;
 }

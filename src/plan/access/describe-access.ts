@@ -100,6 +100,10 @@ function partsOf(access: string): [string, string] {
       return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];
     case 'pid':
       return ["the machine's processes", 'sees and ends them all, and reads the files and keys of other services'];
+    case 'ipc':
+      return ["the machine's shared memory", `reads and changes /dev/shm and the memory that programs share; may give ${fullControl}`];
+    case 'unconfined':
+      return [`a container without ${value}`, `the kernel restricts it less; may give ${fullControl}`];
     default:
       return ['a privileged container', fullControl];
   }

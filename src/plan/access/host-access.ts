@@ -38,6 +38,8 @@ export function hostAccessOf(run: Run): string[] {
     ...(privileged ? ['privileged'] : []),
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),
+    ...(run.ipc === 'host' ? ['ipc'] : []),
+    ...(sandbox?.unconfined ?? []).map((profile) => `unconfined:${profile}`),
   ];
   return [...new Set(access)].sort();
 }
@@ -52,7 +54,7 @@ export function accessBeyond(granted: readonly string[], needed: readonly string
   return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
 }
 
-/** The kind of an access, and its value; that is empty for `privileged`, `network` and `pid`. */
+/** The kind of an access, and its value; that is empty for `privileged`, `network`, `pid` and `ipc`. */
 export function parseAccess(access: string): { kind: string; value: string } {
   const [kind = '', ...rest] = access.split(':');
   return { kind, value: rest.join(':') };

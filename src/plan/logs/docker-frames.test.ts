@@ -38,6 +38,13 @@ test('a line with the same or an earlier time than the line before keeps its tim
   assert.equal(lines[1]?.time, '2026-12-01T00:00:00.500Z');
 });
 
+test('the stream of a terminal has lines without frames, and the pieces of a long line are joined', () => {
+  const time = '2026-12-01T00:00:00.100000000Z';
+  const frames = new DockerFrames();
+  const lines = [...Buffer.from(`${time} a long ${time} line\r\n`)].flatMap((byte) => frames.push(Buffer.of(byte)));
+  assert.deepEqual(lines, [{ time: '2026-12-01T00:00:00.100Z', text: 'a long line', at: '1796083200.100000000' }]);
+});
+
 test('a stream that is not multiplexed is refused instead of kept in memory', () => {
   assert.throws(() => new DockerFrames().push(Buffer.from('just some text of an app')), /no output of a container/);
 });

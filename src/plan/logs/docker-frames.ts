@@ -1,7 +1,7 @@
-// Separates the streams of a container without a terminal, and reads its lines from Docker's stream with timestamps. Pure.
+// Separates the streams of a container without a terminal, and reads a container's lines from Docker's stream with timestamps. Pure.
 // Guarantees: joins the pieces in which Docker stores a long line, and keeps stdout and stderr apart. Keeps at most one frame.
 import { timestamp, parseTimestamp } from '#model/time.ts';
-import { LineSplitter } from './lines.ts';
+import { LineSplitter, type SplitLine } from './lines.ts';
 
 /** One line of a container's output. */
 export interface DockerLine {
@@ -45,15 +45,28 @@ export class FrameSplitter {
   }
 }
 
-/** Splits Docker's multiplexed stream into lines with their times. */
+/** Splits Docker's stream into lines with their times. */
 export class DockerFrames {
   readonly #frames = new FrameSplitter();
   readonly #streams = new Map<number, LineSplitter>();
+  /** Set if the container has a terminal. */
+  #terminal: LineSplitter | undefined;
+  #isNew = true;
   #at = '';
 
   /** The lines that are complete with these bytes. Throws as FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
+    // The stream of a terminal has no frames: it starts with the year of its first line.
+    if (this.#isNew && /^\d/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
+    this.#isNew &&= chunk.length === 0;
+    if (this.#terminal) return this.#terminal.push(chunk).map((line) => this.#terminalLine(line));
     return this.#frames.push(chunk).flatMap(({ bytes, stream }) => this.#linesOf(stream, bytes));
+  }
+
+  /** Each piece of a long line starts with the same time. */
+  #terminalLine(line: SplitLine): DockerLine {
+    const [time = ''] = line.text.split(' ', 1);
+    return this.#lineAt(time, { ...line, text: line.text.replaceAll(`${time} `, '') });
   }
 
   #linesOf(stream: number, frame: Buffer): DockerLine[] {
@@ -61,12 +74,16 @@ export class DockerFrames {
     const time = frame.toString('latin1', 0, Math.max(0, space));
     const splitter = this.#streams.get(stream) ?? new LineSplitter(0, false);
     this.#streams.set(stream, splitter);
-    return splitter.push(frame.subarray(space + 1)).map(({ cut, text }) => ({
+    return splitter.push(frame.subarray(space + 1)).map((line) => this.#lineAt(time, line));
+  }
+
+  #lineAt(time: string, { cut, text }: SplitLine): DockerLine {
+    return {
       time: timestamp(parseTimestamp(time) ?? 0),
       text,
       ...(cut && { cut }),
       at: this.#advance(positionOf(parseTimestamp(time) ?? 0, /\.(\d+)/.exec(time)?.[1])),
-    }));
+    };
   }
 
   /** Docker reads the time for stdout and stderr in separate threads, so it can store a line after one with a later time. */

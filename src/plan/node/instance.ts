@@ -18,6 +18,7 @@ import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
+import { hostnameOf } from '#model/unit-names.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';
 import { checkOf } from './health/container-check.ts';
 import { hookStep } from './health/pre-stop.ts';
@@ -385,7 +386,11 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
       noNewPrivileges: run.sandbox.no_new_privileges,
       ...(run.sandbox.pids_limit !== undefined && { pidsLimit: run.sandbox.pids_limit }),
       readOnlyRoot: run.sandbox.read_only_root,
+      ...(run.sandbox.unconfined && { unconfined: run.sandbox.unconfined }),
     },
-    ...(isContainer && { container: containerOptionsOf(run) }),
+    // On the machine's network, a container has the machine's name.
+    ...(isContainer && {
+      container: { ...(!isOnHost && { hostname: hostnameOf(service, assignment.slot ?? 0) }), ...containerOptionsOf(run) },
+    }),
   };
 }

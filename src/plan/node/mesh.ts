@@ -129,6 +129,8 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
       name: service,
       ...(protocol !== undefined && { protocol }),
       ...(control !== undefined && !inUse.includes(control) && { control_addr: control }),
+      // During an update, the other instances still need the machine's resolvers.
+      ...(list.every(({ work }) => work.assignment.run?.dns?.length) && { forward_dns: false }),
       ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
     },
     ...(instance.length > 0 && { instance }),

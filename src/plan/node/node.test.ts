@@ -314,7 +314,9 @@ test('a container gets the fields of its service, and the sandbox of Docker unle
   };
   const run: Run = { image: 'app:1', init: true, files: [{ path: '/a', content: 'b' }], sandbox: { cap_add: ['NET_RAW'] } };
   const { container, sandbox } = specOf(run) ?? {};
-  assert.deepEqual(container, { init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
+  assert.deepEqual(container, { hostname: 'web-0', init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
+  assert.equal(specOf({ ...run, hostname: 'rabbit' })?.container?.hostname, 'rabbit');
+  assert.equal(specOf({ ...run, sandbox: { unconfined: ['seccomp'] } }), undefined, 'without a grant');
   assert.deepEqual(sandbox, { capAdd: dockerCapabilities, noNewPrivileges: false, readOnlyRoot: false });
   const strict = specOf({ ...run, sandbox: { strict: true, cap_add: ['KILL'], no_new_privileges: false } })?.sandbox;
   assert.deepEqual(strict, { capAdd: ['KILL'], noNewPrivileges: true, pidsLimit: 512, readOnlyRoot: false });

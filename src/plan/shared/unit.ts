@@ -1,5 +1,6 @@
 // Containers and processes that belong to an agent: how an engine creates and reports them. Plain data.
 import type { ContainerOptions } from '#model/defaults.ts';
+import type { Run } from '#model/generated.ts';
 
 /** Docker's own DNS server listens at this address in each container. */
 export const dockerDns = '127.0.0.11';
@@ -105,7 +106,7 @@ export interface UnitSpec {
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */
   address?: string;
-  /** DNS servers of the container; those of the machine if absent. */
+  /** The DNS server for names of services. It comes before those of `container.dns`; without both, the machine's count. */
   dns?: string[];
   /** A file that the container gets as /etc/resolv.conf instead of `dns`, if the engine can mount it. */
   resolvConf?: string;
@@ -123,6 +124,7 @@ export interface UnitSpec {
     /** Absent: no limit. */
     pidsLimit?: number;
     readOnlyRoot: boolean;
+    unconfined?: NonNullable<NonNullable<Run['sandbox']>['unconfined']>;
   };
   /** Only with `isContainer`. */
   container?: ContainerOptions;

@@ -73,7 +73,7 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   const { path, text } = packetFilter?.resolvConf ?? {};
   return {
     ...(names && { dns: [names.dns] }),
-    ...(names && path !== undefined && text !== undefined && !hasOwn(run) && { resolvConf: path }),
+    ...(names && path !== undefined && text !== undefined && !hasOwn(run) && !hasSettings(run) && { resolvConf: path }),
   };
 }
 
@@ -95,6 +95,11 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
     return isHere && needsMesh(snapshot, assignment) && !hasOwn(run);
   };
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
+}
+
+/** Whether Docker must write the file, and pass queries on, because the service has DNS settings of its own. */
+function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [] }: Run): boolean {
+  return [...dns, ...options, ...search].length > 0;
 }
 
 /** Whether the service mounts its own /etc/resolv.conf. */

@@ -12,7 +12,7 @@ import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
-import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withoutGone } from '#plan/node/memory.ts';
+import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withEnded, withoutGone } from '#plan/node/memory.ts';
 import type { TrustLevel } from '#plan/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -134,7 +134,7 @@ export class DesiredStateReader {
   async settle(work: readonly LocalInstance[], monotonicMs: number): Promise<void> {
     const { files, paths, bootId } = this.#options;
     if (!this.#desired || !this.#ofThisBoot) return;
-    this.#desired = withBegun(withoutGone(this.#desired, work, monotonicMs), work);
+    this.#desired = withEnded(withBegun(withoutGone(this.#desired, work, monotonicMs), work), work);
     const text = JSON.stringify(this.#desired);
     if (text !== this.#keptText) {
       await writeDesiredState(files, paths, bootId, this.#desired);

@@ -117,6 +117,7 @@ export class SnapshotMaker {
       ...this.#context.cleaner.view(reading.trustLevel === 'trusted'),
       memory: this.#memory,
       begun: new Set(reading.desired.begun),
+      ended: reading.desired.ended ?? {},
       outputs: this.#context.outputs.kept(),
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),

@@ -29,7 +29,7 @@ const maxWritesPerMinute = 40;
 /** By then a new run of an agent has sent its first reports. */
 const newRunMs = 15_000;
 
-const order: Record<ServiceInstance['state'], number> = { starting: 0, ready: 1, unhealthy: 1, draining: 2, gone: 3 };
+const order: Record<ServiceInstance['state'], number> = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 };
 
 export class Laws {
   readonly violations: string[] = [];

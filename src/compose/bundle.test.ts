@@ -55,6 +55,7 @@ test('a bundle that went through JSON is converted without a disk', () => {
   );
   assert.deepEqual(services.find(({ name }) => name === 'shop-web')?.run, {
     image: 'web:2',
+    restart_policy: 'on-failure',
     env: { BY: 'anna', TOWN: 'Bonn' },
     files: [{ path: '/run.sh', content: '#!/bin/sh', mode: '0555' }],
     volumes: [{ source: '/srv/private.key', target: '/key', read_only: true, must_exist: true }],

@@ -158,7 +158,6 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     { extra_hosts: { web: '127.0.0.1' } },
     { health: { command: ['wget', 'http://web:80/'] } },
   ],
-  ['restart: unless-stopped', {}],
   [
     'cpus: 0.5\nmem_limit: 1g\npids_limit: 100',
     { sandbox: { pids_limit: 100 } },
@@ -224,7 +223,7 @@ for (const [keys, run, others] of rules) {
     const { lines, services } = convert({ ...files, 'compose.yaml': inService(keys) + rest });
     assert.deepEqual(lines, []);
     const usual = { name: 'web', protocol: 'tcp', ports: { tcp: 80 }, health: { type: 'image' } };
-    assert.deepEqual(services, [{ ...usual, ...others, run: { image: 'example/web:1', ...run } }]);
+    assert.deepEqual(services, [{ ...usual, ...others, run: { image: 'example/web:1', restart_policy: 'on-failure', ...run } }]);
   });
 }
 
@@ -277,13 +276,13 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['ports: [80]', /the published port 80 is ignored: it has no fixed number/],
   ['ports: ["80:80", "80:80/udp"]', /the port 80\/udp is ignored/],
   ['ports: ["53:53/udp"]', /the port 53\/udp is refused/],
-  ['restart: "no"', /restart is ignored: .*kind: Job/],
+  ['restart: on-failure:3', /the limit of restart is ignored/],
+  ['restart: sometimes', /restart is refused/],
   ['depends_on: [db]', /depends_on.db is refused: .*--profile/],
   ['container_name: shop', /container_name is ignored: calls must use web/],
   ['networks: { default: { aliases: [www, WEB] } }', /the alias www is ignored: calls must use web/],
   ['deploy: { mode: global }', /deploy.mode is refused/],
   ['deploy: { placement: { constraints: [node.role == manager] } }', /node.role == manager is refused/],
-  ['deploy: { restart_policy: { condition: any } }', /restart_policy is ignored/],
   ['deploy: { update_config: { order: start-first } }\nvolumes: ["data:/a"]', /order is ignored: only one instance/],
   ['build: .', /build: build the image example\/web:1 and push it/],
   ['extends: other', /extends is refused: there is no service other/],
@@ -380,6 +379,32 @@ services:
   const found = portsIn(yaml, exposed);
   const none = undefined;
   assert.deepEqual(found, { web: 8080, 'my-api': 3000, db: 5433, search: 9200, cache: 6379, mail: none, worker: none, cron: none });
+});
+
+test('restart and deploy.restart_policy decide what is restarted; without them, an app that fails', () => {
+  const cases = [
+    ['init: true', 'on-failure'],
+    ['restart: always', undefined],
+    ['restart: unless-stopped', undefined],
+    ['restart: on-failure', 'on-failure'],
+    ['restart: "no"', 'never'],
+    ['restart: always\ndeploy: { restart_policy: { condition: none } }', 'never'],
+    ['restart: "no"\ndeploy: { restart_policy: { condition: any } }', undefined],
+  ] as const;
+  for (const [keys, policy] of cases) {
+    const { lines, services } = convert({ 'compose.yaml': inService(keys) });
+    assert.deepEqual([lines, services[0]?.run?.restart_policy], [[], policy], keys);
+  }
+});
+
+test('depends_on waits for the start of a service, and only with service_healthy for its readiness', () => {
+  const others = ['a', 'b', 'c'].map((name) => `  ${name}: { image: x, expose: [1] }\n`).join('');
+  const waitsOf = (keys: string): unknown[] => {
+    const [web] = convert({ 'compose.yaml': inService(keys) + others }).services;
+    return [web?.after_started, web?.after];
+  };
+  assert.deepEqual(waitsOf('depends_on: [a, b]\nlinks: [b, c]'), [['a', 'b', 'c'], undefined]);
+  assert.deepEqual(waitsOf('depends_on: { a: { condition: service_started }, b: { condition: service_healthy } }'), [['a'], ['b']]);
 });
 
 test('a service that others wait for until it has ended is a job', () => {
@@ -496,7 +521,7 @@ volumes: { data: }
 `;
   const { lines, policies, services } = convert({ 'compose.yaml': yaml }, { environment: 'prod', stack: 'shop' });
   assert.deepEqual(
-    services.map(({ after, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after]),
+    services.map(({ after, after_started: started, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after ?? started]),
     [
       ['shop', 'shop-web', undefined, 80, ['shop-my-db']],
       ['shop', 'shop-api', ['api-1.shop'], 3000, ['shop-setup']],
@@ -563,11 +588,12 @@ services:
   assert.deepEqual(runs, {
     web: {
       image: 'web:2',
+      restart_policy: 'on-failure',
       user: 'app',
       env: { MODE: 'fast', PROJECT: 'shop' },
       volumes: [{ source: '/app/common/data', target: '/data' }],
     },
-    db: { image: 'db:2', volumes: [{ source: '/app/db/data', target: '/data' }] },
+    db: { image: 'db:2', restart_policy: 'on-failure', volumes: [{ source: '/app/db/data', target: '/data' }] },
   });
 });
 

@@ -13,6 +13,7 @@ import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { withImpliedVolumes } from './implied-volumes.ts';
 import { boundDirectoryOf } from './mounts.ts';
+import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
 import { textsOf, withPorts } from './ports.ts';
 import type { Piece, Project, Scope } from './scope.ts';
@@ -206,7 +207,7 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   const isStartFirst = update?.order === 'start-first' && dataVolumes(others.run).length > 0;
   if (isStartFirst)
     scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
-  return { ...base, ...rest, ...(update && !isStartFirst && { update }), ...others };
+  return withRestartPolicy({ ...base, ...rest, ...(update && !isStartFirst && { update }), ...others });
 }
 
 /** Values that Docker accepts and records do not. */

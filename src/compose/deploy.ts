@@ -2,6 +2,7 @@
 import type { Service } from '#model/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, plainOf, textOf } from './file/part.ts';
 import { normalizeService } from './file/normalize.ts';
+import { restartPolicy } from './lifecycle.ts';
 import { bytesOf, joinPieces, numberOf, type Piece, type Rule, type Scope } from './scope.ts';
 
 export const replicas: Rule = (part, scope) => ({ replicas: numberOf(part, 'replicas', scope) });
@@ -130,7 +131,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   ['resources', resourcesOf],
   ['placement', placementOf],
   ['update_config', updateOf],
-  ['restart_policy', ignored('restart_policy', 'apps are restarted whenever they end, after a growing pause')],
+  ['restart_policy', restartPolicy],
   ['rollback_config', ignored('rollback_config', 'a rollback follows the rules of an update')],
 ]);
 

@@ -97,11 +97,12 @@ export function aliasesOf(service: string, services: Fields): string[] {
   return [...['container_name', 'hostname'].map((key) => textOf(keys.get(key))), ...inNetworks.map(textOf), ...linked].filter(Boolean);
 }
 
-/** Fields of a record, whose `after` and `upstreams` name services as the compose file does. */
+/** Fields of a record, whose `after`, `after_started` and `upstreams` name services as the compose file does. */
 export function withRecordNames(fields: Part, names: ReadonlyMap<string, ServiceName>): Part {
   const renamed = (part: Part): Part => ({ ...part, value: names.get(textOf(part))?.record ?? part.value });
   const inUpstream = (part: Part): Part => changed(part, 'service', renamed);
-  return changed(changed(fields, 'after', eachOf(renamed)), 'upstreams', eachOf(inUpstream));
+  const waits = changed(changed(fields, 'after', eachOf(renamed)), 'after_started', eachOf(renamed));
+  return changed(waits, 'upstreams', eachOf(inUpstream));
 }
 
 function eachOf(change: (item: Part) => Part): (list: Part) => Part {

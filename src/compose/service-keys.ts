@@ -7,6 +7,7 @@ import { cpus, deploy, gpus, memory, pids, replicas } from './deploy.ts';
 import { parseEnvFile } from './file/env-file.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { healthcheck } from './health.ts';
+import { dependsOn, links, restart } from './lifecycle.ts';
 import { configs, secrets, tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
 import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf } from './scope.ts';
@@ -70,39 +71,6 @@ const ulimits: Rule = (part, scope) => ({
 });
 
 const plainCapability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '');
-
-/** `after` waits for readiness, or for the success of a job. */
-const dependsOn: Rule = (part, { project, report }) => {
-  const after = [...fieldsOf(part)].flatMap(([name, condition]) => {
-    const keys = fieldsOf(condition);
-    const restart = keys.get('restart');
-    if (restart && isOn(restart)) report('ignored', restart, `depends_on.${name}.restart`, 'apps reconnect by themselves');
-    const record = project.names.get(name);
-    if (record === undefined && (!keys.has('required') || isOn(keys.get('required'))))
-      report('refused', condition, `depends_on.${name}`, 'there is no such service, or its profile is not enabled; add --profile');
-    return record?.record ?? [];
-  });
-  return after.length > 0 ? { after } : {};
-};
-
-const links: Rule = (part, { keys, project, report }) => {
-  const after = itemsOf(part).flatMap((item) => {
-    const [name = '', alias = name] = textOf(item).split(':');
-    const record = project.names.get(name);
-    if (record === undefined) report('refused', item, `links: ${name}`, 'there is no such service');
-    else if (!isReachedAs(record, alias)) report('ignored', item, `the alias ${alias}`, `calls must use ${record.record}`);
-    return record === undefined || fieldsOf(keys.get('depends_on')).has(name) ? [] : [record.record];
-  });
-  return after.length > 0 ? { after } : {};
-};
-
-const restart: Rule = (part, { project, report, service }) => {
-  const [policy, count] = textOf(part).split(':');
-  if (project.jobs.has(service)) return policy === 'on-failure' ? { job: { retries: Number(count ?? 10_000) } } : {};
-  if (policy === 'no' || policy === 'on-failure')
-    report('ignored', part, 'restart', 'a service is restarted whenever it ends; if it has to end, change its record to kind: Job');
-  return {};
-};
 
 const networks: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service) ?? { record: service, aliases: [] };

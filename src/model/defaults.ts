@@ -281,6 +281,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
     stop_timeout_s: run.stop_timeout_s ?? 10,
+    ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),
     sandbox: {
       cap_add: sandbox.cap_add ?? [],
       ...(sandbox.cap_drop?.length && { cap_drop: [...new Set(sandbox.cap_drop)].sort() }),
@@ -323,6 +324,11 @@ export function nodeStateOf(node: Pick<t.Node, 'state'>): NonNullable<t.Node['st
 /** The number of instances of a managed service. */
 export function replicasOf(service: Pick<t.Service, 'replicas' | 'stopped'>): number {
   return service.stopped ? 0 : (service.replicas ?? 1);
+}
+
+/** The services that new instances wait for, until they are ready or until they have started. */
+export function dependenciesOf({ after = [], after_started: started = [] }: Pick<t.Service, 'after' | 'after_started'>): string[] {
+  return [...new Set([...after, ...started])];
 }
 
 /** How many seconds a draining instance may keep its connections. */

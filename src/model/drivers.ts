@@ -7,6 +7,7 @@ export const driverFields = [
   'image',
   'secret_files',
   'volumes',
+  'restart_policy',
   'sandbox',
   'working_dir',
   'files',

@@ -354,6 +354,10 @@ export interface Run {
    */
   stop_timeout_s?: number;
   /**
+   * When the agent restarts a container that exits by itself. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   */
+  restart_policy?: 'always' | 'on-failure' | 'never';
+  /**
    * Relaxes or tightens the default sandbox (driver docker).
    */
   sandbox?: {
@@ -1267,7 +1271,7 @@ export interface InstanceReport {
   /**
    * Observed state.
    */
-  state: 'starting' | 'ready' | 'unhealthy' | 'draining' | 'gone';
+  state: 'starting' | 'ready' | 'unhealthy' | 'completed' | 'draining' | 'gone';
   /**
    * Time by the agent's clock.
    */
@@ -1281,6 +1285,10 @@ export interface InstanceReport {
    */
   reason_code?: string;
   reason_details?: ReasonDetails;
+  /**
+   * Its app has been started at least once.
+   */
+  started?: boolean;
   /**
    * Number of restarts by the agent.
    */
@@ -2085,7 +2093,7 @@ export interface ServiceInstance {
   /**
    * Observed by the agent.
    */
-  state: 'starting' | 'ready' | 'unhealthy' | 'draining' | 'gone';
+  state: 'starting' | 'ready' | 'unhealthy' | 'completed' | 'draining' | 'gone';
   /**
    * Version of the app, from the service's metadata.
    */
@@ -2120,6 +2128,10 @@ export interface ServiceInstance {
    */
   reason_code?: string;
   reason_details?: ReasonDetails;
+  /**
+   * Its app has been started at least once.
+   */
+  started?: boolean;
   /**
    * Number of restarts by the agent.
    */
@@ -2328,7 +2340,11 @@ export interface ServiceStatus {
    */
   ready: number;
   /**
-   * Ready instances of the desired revision.
+   * Instances whose app exited with code 0 and is not restarted (run.restart_policy); absent: none.
+   */
+  completed?: number;
+  /**
+   * Ready and completed instances of the desired revision.
    */
   updated: number;
   /**
@@ -2596,11 +2612,17 @@ export interface Service {
    */
   restart?: number;
   /**
-   * No instance starts before each of these services has a ready instance (for a job: before its last run succeeded).
+   * No instance starts before each of these services has a ready or completed instance (for a job: before its last run succeeded).
    *
    * @maxItems 32
    */
   after?: DnsLabel[];
+  /**
+   * No instance starts before an app of each of these services has started, ready or not.
+   *
+   * @maxItems 32
+   */
+  after_started?: DnsLabel[];
   pre_stop?: PreStop;
   /**
    * What to do while a node is unreachable.

@@ -94,13 +94,20 @@ test('an engine with a start interval checks ten times as often during the start
   assert.equal(healthcheckOf({ ...check, intervalMs: 200 }, undefined, true)?.StartInterval, 200 * ms);
 });
 
+test('with a check every minute, the first one runs after five seconds on every engine, and an app may still fail for as long', () => {
+  const check = { ...times, command: ['/check'], intervalMs: 60_000, retries: 2 };
+  const [newer, older] = [true, false].map((hasStartInterval) => healthcheckOf(check, undefined, hasStartInterval));
+  assert.deepEqual([newer?.StartInterval, newer?.Interval, newer?.Retries], [5 * s, 60 * s, 2]);
+  assert.deepEqual([older?.StartInterval, older?.Interval, older?.Retries], [undefined, 5 * s, 24]);
+});
+
 test("an image's own times count; without them, the first check does not wait for Docker's half minute", () => {
   const Test = ['CMD', '/own'];
   assert.deepEqual(healthcheckOf(times, { Test }, true), { StartPeriod: 20 * s, StartInterval: s });
   assert.deepEqual(healthcheckOf(times, { Test }, false), { StartPeriod: 20 * s, Interval: 5 * s });
   const own = { Test, StartPeriod: 300 * s, StartInterval: 2 * s, Interval: 60 * s };
   assert.deepEqual(healthcheckOf(times, own, true), { StartPeriod: 300 * s, StartInterval: 2 * s });
-  assert.deepEqual(healthcheckOf(times, own, false), { StartPeriod: 300 * s, Interval: 60 * s });
+  assert.deepEqual(healthcheckOf(times, own, false), { StartPeriod: 300 * s, Interval: 5 * s, Retries: 36 });
   assert.equal(healthcheckOf(times, undefined, true), undefined);
 });
 

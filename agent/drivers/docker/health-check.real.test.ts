@@ -126,6 +126,12 @@ describe('health checks in containers', () => {
     assert.equal(await health(), undefined, 'an image without a check has no health');
   });
 
+  it('with a check every hour, a started app is healthy without that wait', async () => {
+    await writeFile(join(dir, 'ok'), '');
+    await start(benchImage, { command: readsFile, ...times, intervalMs: 3_600_000, startPeriodMs: patienceMs });
+    await reaches('healthy');
+  });
+
   it('the health survives a restart of dockerd beside running containers', async () => {
     await writeFile(join(dir, 'ok'), '');
     await start(benchImage, { command: readsFile, ...times });

@@ -140,7 +140,7 @@ test('while a registry does not answer, services keep the ports that their image
   assert.equal(await deploy(context, yaml('2')), 0);
   assert.match(context.printed.err, /could not read the ports of 127.0.0.1:1\/db:2, so it keeps 5432, 9187/);
   const [{ last_update: _update, ...updated } = assert.fail()] = await list<Service>(context, 'service');
-  assert.deepEqual(updated, { ...before, run: { image: '127.0.0.1:1/db:2' } });
+  assert.deepEqual(updated, { ...before, run: { ...before?.run, image: '127.0.0.1:1/db:2' } });
 });
 
 test('a volume that the image declares gets a name, and keeps it while the next image cannot be read', async () => {

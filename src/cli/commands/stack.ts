@@ -91,10 +91,14 @@ async function deploy(context: Context, input: DeployInput, flags: GrantFlags, t
   return ended;
 }
 
-const toneOf = { ready: 'good', succeeded: 'good', stopped: 'warn', waiting: 'warn', failed: 'bad' } as const satisfies Record<
-  string,
-  Tone
->;
+const toneOf = {
+  ready: 'good',
+  completed: 'good',
+  succeeded: 'good',
+  stopped: 'warn',
+  waiting: 'warn',
+  failed: 'bad',
+} as const satisfies Record<string, Tone>;
 
 async function list(context: Context): Promise<number> {
   const { terminal } = context;

@@ -56,6 +56,7 @@ const stateTones: Record<string, Tone> = {
   active: 'good',
   alive: 'good',
   complete: 'good',
+  completed: 'good',
   succeeded: 'good',
   open: 'good',
   approved: 'good',
@@ -109,7 +110,7 @@ export function labelsText(labels: t.Labels | undefined): string {
 
 export function readyCell(service: t.Service, status: t.ServiceStatus | undefined): Cell {
   if (!status) return { text: service.run ? `?/${replicasOf(service)}` : '?' };
-  return { text: `${status.ready}/${status.desired}`, tone: status.ready >= status.desired ? 'good' : 'warn' };
+  return { text: `${status.ready}/${status.desired}`, tone: status.ready + (status.completed ?? 0) >= status.desired ? 'good' : 'warn' };
 }
 
 /** The most urgent problem of a service, else the state of its rollout. */
@@ -120,7 +121,7 @@ export function statusText(status: t.ServiceStatus | undefined): Cell {
   const [blocked] = status.blocked;
   if (blocked) return { text: `${blocked.reason}: ${blocked.message}`, tone: 'warn' };
   if (status.rollout && status.rollout.state !== 'complete') return stateCell(status.rollout.state);
-  return { text: 'ok', tone: 'good' };
+  return { text: status.completed ? `${status.completed} completed` : 'ok', tone: 'good' };
 }
 
 /** One change after another: `$.replicas: 3 → 5`. */

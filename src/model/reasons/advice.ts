@@ -118,7 +118,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ungranted_writer: 'nothing: that instance is stopping',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
-  waiting_for_dependency: 'see why the other service is not ready, or remove it from `after`',
+  waiting_for_dependency: 'see why the other service is not ready, or remove it from `after` or `after_started`',
   dependency_cycle: 'remove one of the services from `after`',
   no_ingress: ({ edit }) =>
     `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
@@ -199,6 +199,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   waiting: 'check that the agent reaches the store',
   unit_broken: 'nothing: the agent creates its container again',
   exited: ({ output, replace }) => `read ${output}; then ${replace}`,
+  not_restarted: ({ output, service }) => `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
   out_of_memory: 'raise resources.memory_bytes, or let the app use less memory',
   start_failed: 'correct command, args, user or volumes in run',
   process_failed: 'correct command, args or user in run',

@@ -13,6 +13,7 @@ export const eventReasons = {
   started: row({}, () => 'started'),
   restarted: row({}, () => 'restarted'),
   ready: row({}, () => 'ready'),
+  completed: row({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
   unhealthy: row({ problem: 'text?' }, ({ problem }) => problem ?? 'no longer ready'),
   stopped: row({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: row({}, () => 'nothing of it is left on its node'),

@@ -56,6 +56,7 @@ export const instanceReasons = {
   exited: row({ exit_code: 'number?' }, ({ exit_code: code }) =>
     code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}`,
   ),
+  not_restarted: row({ exit_code: 'number' }, ({ exit_code: code }) => `the app exited with code ${code}, and run.restart_policy is never`),
   out_of_memory: row(crash, ({ output }) => withOutput('killed: it used more memory than resources.memory_bytes allows', output)),
   crashed: row({ problem: 'text', ...crash }, ({ problem, output }) => withOutput(problem, output)),
   /** `timeout_ms`: the app was ready before, and did not answer within this time. It may be only slow. */

@@ -128,8 +128,11 @@ function checkJob(service: Service, refuse: Refuse): void {
     refuse(`$.${field}`, service[field], isJob ? 'service_only' : 'job_only', message);
   }
   if (isJob && !service.run) refuse('$.run', undefined, 'required', 'is missing: a job needs a program to run');
-  for (const [at, name] of (service.after ?? []).entries()) {
-    if (name === service.name) refuse(childPath('$.after', at), name, 'self', 'must not contain the service itself');
+  if (isJob && service.run?.restart_policy !== undefined)
+    refuse('$.run.restart_policy', service.run.restart_policy, 'service_only', 'is for long-running services; set job.retries instead');
+  for (const field of ['after', 'after_started'] as const) {
+    const at = service[field]?.indexOf(service.name) ?? -1;
+    if (at >= 0) refuse(childPath(`$.${field}`, at), service.name, 'self', 'must not contain the service itself');
   }
 }
 
@@ -251,9 +254,15 @@ function checkUpdate(service: Service, refuse: Refuse): void {
 
 /** Some fields are instructions for the agent, which can follow them only for apps that it runs itself. */
 function checkManagedOnly(service: Service, refuse: Refuse): void {
-  const { after, disconnect, health, pre_stop, run } = service;
+  const { after, after_started, disconnect, health, pre_stop, run } = service;
   const protocol = calledProtocolOf(service);
-  const found = { $after: after, $disconnect: disconnect, $pre_stop: pre_stop, '$health.restart_after_s': health?.restart_after_s };
+  const found = {
+    $after: after,
+    $after_started: after_started,
+    $disconnect: disconnect,
+    $pre_stop: pre_stop,
+    '$health.restart_after_s': health?.restart_after_s,
+  };
   for (const [path, value] of Object.entries(found)) {
     if (value === undefined || run) continue;
     refuse(path.replace('$', '$.'), value, 'run', 'has no effect without run, because the agent does not start this app; leave it out');

@@ -64,6 +64,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     reason: 'agent',
     reason_code: 'agent',
     reason_details: 'agent',
+    started: 'agent',
     restarts: 'agent',
     container_id: 'agent',
     image_digest: 'agent',

@@ -3,7 +3,7 @@
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
 // document needs the check.
 import type { Change } from './change.ts';
-import { calledProtocolOf, dataVolumes, extraPortsOf, replicasOf, shareableVolumes, timingsOf } from '#model/defaults.ts';
+import { calledProtocolOf, dataVolumes, dependenciesOf, extraPortsOf, replicasOf, shareableVolumes, timingsOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
@@ -30,7 +30,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   await checkDependencies(
     context,
     changes,
-    services.filter((change) => [...(serviceOf(change).after ?? []), ...(serviceOf(change).upstreams ?? [])].length > 0),
+    services.filter((change) => [...dependenciesOf(serviceOf(change)), ...(serviceOf(change).upstreams ?? [])].length > 0),
   );
   await checkPorts(context, changes, services);
   for (const change of services) await remarkData(context, change);
@@ -235,26 +235,33 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
     const ids = found.ok ? found.ids : found.invalid.ids;
     known.add(ids['name'] ?? '');
     const record = entryOf(found)?.record as Service | undefined;
-    if (record) after.set(record.name, record.after ?? []);
+    if (record) after.set(record.name, dependenciesOf(record));
   }
   for (const change of changes) {
     if (change.manifest.kind !== 'service') continue;
     const service = serviceOf(change);
     known.add(service.name);
-    after.set(service.name, service.after ?? []);
+    after.set(service.name, dependenciesOf(service));
   }
   for (const change of dependent) {
-    const { name, after: names = [], upstreams = [] } = serviceOf(change);
+    const service = serviceOf(change);
+    const { name, upstreams = [] } = service;
     const way = cycleOf(name, (one) => after.get(one) ?? []);
     if (way)
-      throw new PhotonError('invalid_record', `$.after: ${explain('dependency_cycle', { services: way }).message}`, {
-        where: `${change.manifest.where}: ${change.manifest.name}`,
-        expected: 'services that do not wait for each other',
-        next: nextStep('dependency_cycle'),
-      });
-    const missing = names.filter((one) => !known.has(one));
-    if (missing.length > 0) change.notes.push(`$.after: no instance starts until these services exist: ${missing.join(', ')}`);
-    const uncalled = upstreams.flatMap(({ service }) => (known.has(service) ? [] : [service]));
+      throw new PhotonError(
+        'invalid_record',
+        `$.${service.after?.includes(way[1] ?? '') ? 'after' : 'after_started'}: ${explain('dependency_cycle', { services: way }).message}`,
+        {
+          where: `${change.manifest.where}: ${change.manifest.name}`,
+          expected: 'services that do not wait for each other',
+          next: nextStep('dependency_cycle'),
+        },
+      );
+    for (const field of ['after', 'after_started'] as const) {
+      const missing = (service[field] ?? []).filter((one) => !known.has(one));
+      if (missing.length > 0) change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
+    }
+    const uncalled = upstreams.map((one) => one.service).filter((one) => !known.has(one));
     if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
   }
 }

@@ -11,7 +11,7 @@ import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts'
 /** The state of one service or job. */
 export interface ServiceState {
   service: string;
-  state: 'ready' | 'succeeded' | 'stopped' | 'waiting' | 'failed';
+  state: 'ready' | 'completed' | 'succeeded' | 'stopped' | 'waiting' | 'failed';
   /** Ready instances; of a job, 1 if its last run succeeded. */
   ready: number;
   desired: number;
@@ -21,9 +21,9 @@ export interface ServiceState {
   reason?: string;
 }
 
-/** Whether a service is ready, or a job has succeeded. */
+/** Whether a service is ready or completed, or a job has succeeded. */
 export function isDone({ state }: ServiceState): boolean {
-  return state === 'ready' || state === 'succeeded';
+  return state === 'ready' || state === 'completed' || state === 'succeeded';
 }
 
 /** The states of the valid services, in the same order. */
@@ -69,6 +69,7 @@ function stateOfService(
   const observed = { service: modRevision, status, instances: instances.valid, unreadable: instances.unreadable, ...replicas };
   const { state, text } = progressOf({ service: name, modRevision }, observed);
   const common = { service: name, ready: status?.ready ?? 0, desired: replicas?.replicas ?? status?.desired ?? 0, image: programOf(run) };
+  if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
   if (state === 'done') return { ...common, state: record.stopped ? 'stopped' : 'ready' };
   const found = status && obstacleOf(name, status, instances.valid);
   return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text };

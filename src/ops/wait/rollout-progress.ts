@@ -44,7 +44,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const others = instances.filter((one) => isOther(one, status));
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
   const desired = observed.replicas ?? status.desired;
-  const counts = `${status.ready}/${desired} ready, ${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
+  const { completed = 0 } = status;
+  const counts = `${status.ready}/${desired} ready, ${completed > 0 ? `${completed} completed, ` : ''}${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
   const found = obstacleOf(target.service, status, instances);
   const why = found && `${found.what}${found.reason}: ${found.message}`;
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
@@ -56,7 +57,13 @@ export function progressOf(target: Target, observed: Observed): Progress {
       ...(advice ?? { advice: adviceOn(`rollout_${rollout.state}`, { service: target.service }) }),
     };
   }
-  const complete = status.ready >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
+  const ended = instances.find((one) => one.reason_code === 'not_restarted' && !isOther(one, status));
+  if (ended) {
+    const { details, message, reason } = reasonIn(ended, ended.state);
+    const about = { service: target.service, ...aboutOf(ended) };
+    return { state: 'failed', text: `${counts}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
+  }
+  const complete = status.ready + completed >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
   if (complete && rollout?.state !== 'progressing') return { state: 'done', text: counts };
   return { state: 'waiting', text: `${counts}${why ? `: ${why}` : ''}`, ...advice };
 }

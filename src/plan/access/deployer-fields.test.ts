@@ -21,7 +21,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
-      run.volumes.must_exist run.volumes.per_slot run.files.owner
+      run.volumes.must_exist run.volumes.per_slot run.files.owner run.restart_policy
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
@@ -29,7 +29,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
       run.sandbox.cap_drop`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
-    harmless: `name mtls_required metadata replicas restart after drain_s resources.cpu_millicores resources.memory_bytes
+    harmless: `name mtls_required metadata replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port upstreams.service

@@ -3,6 +3,7 @@
 // stopped or moved in doubt; unchanged records are not written. If the planner fails for a service, that service stays as it is, its status
 // reports the fault, and the other services are planned.
 // The caller must: pass a snapshot of one revision, no older than the caller's own last write.
+import { dependenciesOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
@@ -115,7 +116,7 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
 /** Whether its plan depends only on its own records and its nodes. */
 function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
-  if (service?.run === undefined || service.kind === 'job' || service.after?.length || hasRuns(context, name)) return false;
+  if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
   // An instance that does not start may move after a while, or when another node changes.
   return ![...(context.snapshot.tables.instances.get(name)?.values() ?? [])].some(({ record }) => record.state === 'starting');
 }

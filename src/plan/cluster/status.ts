@@ -15,6 +15,7 @@ export interface ServiceReport {
   revision: string | undefined;
   desired: number;
   ready: number;
+  completed?: number;
   updated: number;
   rollout: ServiceStatus['rollout'] | undefined;
   imageDigest: string | undefined;
@@ -39,6 +40,7 @@ export function reportStatus(context: PlanContext, name: string, observed: numbe
     ...(report.revision !== undefined && { revision: report.revision }),
     desired: report.desired,
     ready: report.ready,
+    ...(report.completed ? { completed: report.completed } : {}),
     updated: report.updated,
     blocked: withinRecord(report.blocked).map(({ retryAt, ...entry }) => {
       const same = before?.record.blocked.find((other) => other.slot === entry.slot && other.reason === entry.reason);
@@ -82,6 +84,7 @@ const ownFields: ReadonlySet<string> = new Set([
   'revision',
   'desired',
   'ready',
+  'completed',
   'updated',
   'blocked',
   'conditions',

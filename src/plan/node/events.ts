@@ -159,8 +159,7 @@ export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'now
 export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance): EventNote[] {
   if (before.state === after.state) return [];
   const subject = { kind: 'instance' as const, id: after.instance_id, service: after.service };
-  if (after.state === 'ready') return [{ ...subject, ...explain('ready') }];
-  if (after.state === 'gone') return [{ ...subject, ...explain('gone') }];
+  if (after.state === 'ready' || after.state === 'completed' || after.state === 'gone') return [{ ...subject, ...explain(after.state) }];
   if (after.state !== 'unhealthy') return [];
   const reason = readReason(after.reason_code, after.reason_details);
   const code = after.reason_code;

@@ -154,7 +154,7 @@ function about(at: Position): { key: string; service: string; instance: string; 
 function stepsTowardsRunning(at: Position): Steps {
   const { snapshot, work, unit, blocked } = at;
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
-  if (isOver(snapshot, work)) return { actions: [], blocked: [] };
+  if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return { actions: [], blocked: [] };
   if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozen(snapshot));
   if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
   const taken = takenControl(snapshot, work.assignment, unit);

@@ -10,6 +10,7 @@ import { afterCrash, runKey } from './health/health.ts';
 import { phaseOf } from './instance.ts';
 import { begunAfter, taskEnd } from './job.ts';
 import { probeStateOf } from './health/container-check.ts';
+import { endAfter } from './health/restart-policy.ts';
 import { restartAfter } from './health/restart-unready.ts';
 import { instanceKey, type InstanceMemory, instanceName, type NodeSnapshot, type ProbeState } from './snapshot.ts';
 
@@ -26,6 +27,8 @@ export interface DesiredState {
   untouched?: string[];
   /** `service/instance` of tasks whose unit was seen: no other unit is created for them. */
   begun?: string[];
+  /** Exit codes of apps that stay ended, by `service/instance`. */
+  ended?: Record<string, number>;
   /** Of the services with assignments. */
   grants?: Grant[];
   table?: IngressTable;
@@ -71,6 +74,7 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     leaving: [...leaving.values()].sort((a, b) => (instanceName(a) < instanceName(b) ? -1 : 1)),
     ...(untouched.length > 0 && { untouched: untouched.sort() }),
     ...(before?.begun && { begun: before.begun }),
+    ...(before?.ended && { ended: before.ended }),
     ...(grants.length > 0 && { grants }),
     ...(table && { table }),
     ...(seen.table === 'broken' && !table && { tableUnknown: true }),
@@ -91,9 +95,18 @@ export function withBegun(desired: DesiredState, work: readonly LocalInstance[])
   return begun.length > 0 ? { ...rest, begun } : rest;
 }
 
+/** Notes the apps that stay ended. */
+export function withEnded(desired: DesiredState, work: readonly LocalInstance[]): DesiredState {
+  const { ended: before = {}, ...rest } = desired;
+  const codes = work.flatMap(({ memory: { endedWith }, name }) => (endedWith === undefined ? [] : [[name, endedWith] as const]));
+  const ended = Object.fromEntries(codes);
+  if (sameJson(ended, before)) return desired;
+  return codes.length > 0 ? { ...rest, ended } : rest;
+}
+
 /** Memory of each instance after this snapshot. Calls `chance` once for each exited unit. */
 export function remember(
-  snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh'>,
+  snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended'>,
   work: readonly LocalInstance[],
   probes: ReadonlyMap<string, ProbeState>,
   chance: () => number,
@@ -120,8 +133,10 @@ export function remember(
     if (address !== undefined) memory.address = address;
     const end = taskEnd(one, snapshot.nowMs);
     if (end) memory.taskEnd = end;
+    if (!isLeaving(one)) Object.assign(memory, endAfter(snapshot, one, restarting !== undefined));
+    const mayStayEnded = memory.endedWith !== undefined || memory.watch === 'undecided';
     const unit = one.unit.known ? one.unit.value : undefined;
-    if (!isLeaving(one) && unit?.state === 'exited' && !end) {
+    if (!isLeaving(one) && unit?.state === 'exited' && !end && !mayStayEnded) {
       // A unit that the agent stopped itself has not crashed.
       if (one.outage !== 'none' || one.memory.halted === runKey(unit)) memory.halted = runKey(unit);
       else memory.crash = afterCrash(crash, unit, snapshot.monotonicMs, chance(), restarting?.reason);

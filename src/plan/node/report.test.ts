@@ -295,7 +295,7 @@ test('a reason that another version of the agent wrote is kept until another rea
 });
 
 test('law: states only move forward, except ready and unhealthy', () => {
-  const rank: Record<State, number> = { starting: 0, ready: 1, unhealthy: 1, draining: 2, gone: 3 };
+  const rank: Record<State, number> = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 };
   const units = fc.constantFrom(undefined, 'created' as const, 'running' as const, 'exited' as const);
   const states = fc.constantFrom<State>('starting', 'ready', 'unhealthy', 'draining', 'gone');
   const desired = fc.constantFrom('running' as const, 'draining' as const, 'stopped' as const);
@@ -318,7 +318,7 @@ test('law: states only move forward, except ready and unhealthy', () => {
 });
 
 test('an instance is reported if something changed, and at once if the controller waits for a report', () => {
-  const before = record('ready', { container_id: 'u-a', desired: 'running', slot: 2, version: 'v' });
+  const before = record('ready', { container_id: 'u-a', started: true, desired: 'running', slot: 2, version: 'v' });
   const ready = { state: 'ready' } as const;
   const facts = { restarts: 0 };
   const why = reasonFields(reasonOf('port_taken', { port: 80 }));
@@ -329,12 +329,12 @@ test('an instance is reported if something changed, and at once if the controlle
     instanceReport({ before, after, last, isAsked }, shortestDay);
   assert.equal(report(same), undefined, 'the record has this state already');
   const asked = report(same, undefined, true);
-  assert.deepEqual(asked, { state: 'ready', container_id: 'u-a', reported_at });
+  assert.deepEqual(asked, { state: 'ready', container_id: 'u-a', started: true, reported_at });
   assert.equal(report(same, asked, true), undefined, 'it was reported');
   const unhealthy = instanceAfter(before, { state: 'unhealthy', ...why }, unit('a'), { restarts: 1 });
   assert.deepEqual(unhealthy, { ...before, state: 'unhealthy', ...why, restarts: 1 });
   const last = report(unhealthy, asked);
-  assert.deepEqual(last, { state: 'unhealthy', ...why, restarts: 1, container_id: 'u-a', reported_at });
+  assert.deepEqual(last, { state: 'unhealthy', ...why, restarts: 1, container_id: 'u-a', started: true, reported_at });
   assert.deepEqual(report(same, last), asked, 'the last report counts, not the record');
 });
 

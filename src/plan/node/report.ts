@@ -1,6 +1,6 @@
 // Creates an agent's reports: the state of its instances, and the facts and conditions of its node. Pure.
-// Guarantees: states only move forward, except between ready and unhealthy. Unknown facts change nothing. Of unchanged reports, only the
-// node's is written, for its heartbeat.
+// Guarantees: states only move forward, except among ready, unhealthy and completed. Unknown facts change nothing. Of unchanged reports,
+// only the node's is written, for its heartbeat.
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
@@ -60,7 +60,10 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
     const reason = off ? driverOff(work.assignment, driver) : hookProblem(snapshot, work.name);
     return { state: 'draining', ...(reason && reasonFields(reason)) };
   }
-  if (record.state === 'draining') return kept;
+  const { endedWith, watch } = work.memory;
+  if (record.state === 'draining' || watch === 'undecided') return kept;
+  if (endedWith === 0) return { state: 'completed' };
+  if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
   if (driverOf(work.assignment)) {
     if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
     // Probes of the app do not need the engine.
@@ -158,6 +161,7 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   const next: ServiceInstance = { ...rest, ...verdict };
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
+  if (unit?.startedAt !== undefined) next.started = true;
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;
   return Object.assign(next, endFacts(verdict.state, facts.taskEnd));
 }

@@ -129,6 +129,10 @@ export interface InstanceMemory {
   restarting?: Restart;
   /** The unit run that the agent stopped because the store was unreachable. */
   halted?: string;
+  /** The exit code of an app that stays ended, because of `run.restart_policy`. */
+  endedWith?: number;
+  /** Set if the last pass saw the engine of an app that may stay ended. `undecided`: it has exited during an action. */
+  watch?: 'on' | 'undecided';
   /** How a task of a job ended. */
   taskEnd?: TaskEnd;
   /** Open inbound connections in the sidecar's last report; absent if the sidecar does not answer. */
@@ -317,6 +321,8 @@ export interface NodeSnapshot {
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */
   begun: ReadonlySet<string>;
+  /** The saved exit codes of apps that stay ended, by `service/instance`. */
+  ended?: Readonly<Record<string, number>>;
   /** Tasks whose last output is in the store, or could not be saved there for too long. */
   outputs: ReadonlySet<string>;
   /** `pre_stop` calls, by instance. */

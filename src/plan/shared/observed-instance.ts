@@ -17,7 +17,7 @@ export function isSlow({
 
 /** The observed fields of a record or report, without absent ones. */
 export function observedPart(record: ServiceInstance | InstanceReport): ObservedInstance {
-  const { state, reason, reason_code, reason_details, restarts, image_digest, container_id, exit_code, ended_at } = record;
-  const all = { reason, reason_code, reason_details, restarts, image_digest, container_id, exit_code, ended_at };
+  const { state, reason, reason_code, reason_details, started, restarts, image_digest, container_id, exit_code, ended_at } = record;
+  const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, exit_code, ended_at };
   return { state, ...Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)) };
 }

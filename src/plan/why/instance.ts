@@ -85,7 +85,8 @@ export function instanceLine(why: Why, record: ServiceInstance): string {
       : `, to be ${desired === 'draining' ? 'drained' : desired}`;
   const node = why.context.nodes.get(record.node_id);
   const where = node.health === 'alive' ? record.node_id : `${record.node_id}, which ${whyNotPlaceable(node)}`;
-  const reason = record.reason === undefined ? '' : `: ${record.reason}`;
+  const text = record.state === 'completed' ? explain('completed').message : record.reason;
+  const reason = text === undefined ? '' : `: ${text}`;
   return `${record.instance_id} on ${where}: ${record.state}${ending}${reason}`;
 }
 
@@ -107,7 +108,8 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
     if (record.reason !== undefined) why.block(what, reasonIn(record, 'draining'));
     return;
   }
-  if (record.state === 'gone' || blockCrashed(why, record) || record.state === 'ready' || blockDisk(why, record)) return;
+  if (record.state === 'gone' || record.state === 'completed') return;
+  if (blockCrashed(why, record) || record.state === 'ready' || blockDisk(why, record)) return;
   if (record.reason !== undefined) {
     const explained = reasonIn(record, 'unhealthy');
     const crash = lastCrash(why, record);

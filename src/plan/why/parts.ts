@@ -1,6 +1,6 @@
 // Shared parts of explanations: their types, and common look-ups.
 import type { Entry, InvalidRecord } from '#model/entry.ts';
-import { serviceKindOf } from '#model/defaults.ts';
+import { dependenciesOf, serviceKindOf } from '#model/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -160,22 +160,31 @@ export function replaceText({ tables }: Why, name: string): string {
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
 }
 
-/** When all dependencies of a service (`after`) are ready; undefined if they are, or if the service depends on itself. */
+function awaited(context: Why['context'], service: Service): string[] {
+  const waitsFor = (name: string): boolean =>
+    dependencyWait(context, service.after?.includes(name) ? { after: [name] } : { after_started: [name] }) !== undefined;
+  return dependenciesOf(service).filter(waitsFor);
+}
+
+/** When all dependencies of a service are ready; undefined if they are, or if the service depends on itself. */
 export function whenDependenciesAre({ context, tables }: Why, service: Service): string | undefined {
   if (cycleConditions(context, service.name).length > 0) return undefined;
-  const missing = (service.after ?? []).filter((name) => dependencyWait(context, { after: [name] }) !== undefined);
-  const texts = missing.map((name) => `${name} ${tables.services.get(name)?.record.kind === 'job' ? 'has succeeded' : 'is ready'}`);
+  const texts = awaited(context, service).map((name) => {
+    if (!service.after?.includes(name)) return `${name} has started`;
+    return `${name} ${tables.services.get(name)?.record.kind === 'job' ? 'has succeeded' : 'is ready'}`;
+  });
   return texts.length === 0 ? undefined : `when ${texts.join(' and ')}`;
 }
 
 /** What to do about dependencies that are not ready; undefined if all are. */
 export function dependencyAdvice({ context, tables }: Why, service: Service): string | undefined {
-  const waits = (service.after ?? []).filter((name) => dependencyWait(context, { after: [name] }) !== undefined);
+  const waits = awaited(context, service);
+  const fieldOf = (name = ''): string => (service.after?.includes(name) ? '`after`' : '`after_started`');
   const unknown = waits.filter((name) => !tables.services.has(name) && !context.invalid.services.has(name));
   if (unknown.length > 0)
-    return `apply service ${unknown.join(' and ')}, or correct the name in \`after\`: ${editCommand('service', service.name)}`;
+    return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = waits;
-  return first === undefined ? undefined : `run photoncloud-ctl why service/${first}, or remove ${first} from \`after\``;
+  return first === undefined ? undefined : `run photoncloud-ctl why service/${first}, or remove ${first} from ${fieldOf(first)}`;
 }
 
 /** The reason for an unreadable record. `effect`: its consequence. */

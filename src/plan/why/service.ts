@@ -1,5 +1,5 @@
 // Explains a service.
-import { desiredOf, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
+import { dependenciesOf, desiredOf, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
@@ -106,7 +106,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   const lines = [`${replicas} ${replicas === 1 ? 'instance' : 'instances'} of ${what}, driver ${run.driver}`];
   if (service.stopped) lines.push('stopped until stack start');
   if (updateOf(service).paused) lines.push('rollouts paused');
-  if (service.after?.length) lines.push(`starts after ${service.after.join(', ')}`);
+  if (dependenciesOf(service).length > 0) lines.push(`starts after ${dependenciesOf(service).join(', ')}`);
   return lines;
 }
 
@@ -115,7 +115,7 @@ function statusLines(status: ServiceStatus, service: Service | undefined): strin
   const lines = isJob
     ? []
     : [
-        `${status.ready} of ${status.desired} ready${status.revision === undefined ? '' : `, ${status.updated} of revision ${status.revision}`}`,
+        `${status.ready} of ${status.desired} ready${status.completed ? `, ${status.completed} completed` : ''}${status.revision === undefined ? '' : `, ${status.updated} of revision ${status.revision}`}`,
       ];
   const { rollout } = status;
   if (!rollout || isJob) return lines;
@@ -146,7 +146,7 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
   const { deadline, from_revision: from, revision } = rollout;
   const own = instancesOf(why, name).filter((record) => record.revision === revision);
   const isHeld =
-    own.every(({ state }) => state === 'ready') &&
+    own.every(({ state }) => state === 'ready' || state === 'completed') &&
     (blocked.some(({ reason }) => startReasons.has(reason)) || (from !== undefined && blockPrevious(why, name, revision)));
   const again =
     from === undefined
@@ -254,7 +254,10 @@ function followService(
     else if (key === own && reason === 'run_under_way') why.follow('the due run is missed unless the current run has ended by then', when);
   }
   const fresh = instances.filter((record) => record.revision === status?.revision && desiredOf(record) === 'running');
-  const waits = status?.rollout?.state === 'progressing' && fresh.length < status.desired && fresh.some(({ state }) => state !== 'ready');
+  const waits =
+    status?.rollout?.state === 'progressing' &&
+    fresh.length < status.desired &&
+    fresh.some(({ state }) => state !== 'ready' && state !== 'completed');
   if (waits) why.follow('the rollout continues with the next instance', `when those of revision ${status.revision} are ready`);
 }
 

@@ -3,6 +3,7 @@ import { calledName, parseCalledName } from '#model/address.ts';
 import { explain, type Explained } from '#model/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
+import { dependenciesOf } from '#model/defaults.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type AddressFacts, capacityOf, decideAddresses, type Naming } from './addresses.ts';
 import { nameAccessOf } from '#plan/access/reserved.ts';
@@ -70,7 +71,7 @@ function namesOf({ policies, services }: ClusterTables): Map<string, number> {
     add(record.name, createRevision);
     for (const { port } of record.extra_ports ?? []) add(calledName({ service: record.name, port }), createRevision);
     for (const { service } of record.upstreams ?? []) add(service, createRevision);
-    for (const name of record.after ?? []) add(name, createRevision);
+    for (const name of dependenciesOf(record)) add(name, createRevision);
   }
   for (const { createRevision, record } of policies.values())
     for (const name of [record.source_service, record.target_service]) if (name !== '*') add(name, createRevision);

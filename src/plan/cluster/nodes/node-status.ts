@@ -121,13 +121,13 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
   return conditions;
 }
 
-/** Marks the instances of lost nodes `unhealthy`, so that callers prefer others. Draining ones stay draining. */
+/** Marks the instances of lost nodes `unhealthy`, so that callers prefer others. Draining and completed ones keep their state. */
 function markLost(context: PlanContext): void {
   for (const entry of onLostNodes(context)) {
     const { record } = entry;
     const node = context.nodes.get(record.node_id);
     const marked = record.state === 'unhealthy' && record.reason_code === 'node_lost';
-    if (marked || record.state === 'draining' || record.state === 'gone' || node.livenessRevision !== 0) continue;
+    if (marked || ['completed', 'draining', 'gone'].includes(record.state) || node.livenessRevision !== 0) continue;
     const assigned = context.snapshot.tables.assignments.get(record.service);
     if (!assigned?.has(context.key('assignment', record.node_id, record.service, record.instance_id))) continue;
     const next: ServiceInstance = { ...record, state: 'unhealthy', ...reasonFields(reasonOf('node_lost', { node: node.id })) };

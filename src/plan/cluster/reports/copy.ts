@@ -1,12 +1,15 @@
 // What a node may state about itself and its instances, and how that changes their records. Pure.
-// Guarantees: changes only fields that agents observe. The state of an instance never goes back, except between ready and unhealthy.
+// Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { controllerConditions } from '#plan/cluster/nodes/node-status.ts';
 import { mergeConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
 
-const stage = { starting: 0, ready: 1, unhealthy: 1, draining: 2, gone: 3 } as const satisfies Record<ServiceInstance['state'], number>;
+const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 } as const satisfies Record<
+  ServiceInstance['state'],
+  number
+>;
 
 /** The record with the report; the same object if nothing changes. */
 export function withInstanceReport(record: ServiceInstance, report: InstanceReport): ServiceInstance {

@@ -54,6 +54,39 @@ test('an instance starts only if all dependencies have a ready instance, and con
   assert.ok(cluster.assignments('web').every(({ run }) => run?.image === 'app:2'));
 });
 
+test('after_started waits for the start of an app, and not for its readiness', () => {
+  const cluster = twoNodes();
+  cluster.becomesReady = ({ service }) => service !== 'db';
+  cluster.put('service', serviceOf('db'));
+  cluster.put('service', serviceOf('web', { after_started: ['db'] }));
+  cluster.put('service', serviceOf('api', { after: ['db'] }));
+  cluster.settle();
+  assert.equal(waitOf(cluster, 'web'), 'waits for db: its app has not started');
+  for (const record of cluster.instances('db')) cluster.put('instance', { ...record, started: true });
+  cluster.settle();
+  assert.deepEqual([cluster.status('web')?.ready, cluster.instances('api')], [1, []]);
+});
+
+test('a completed instance ends its rollout, lets dependent services start, and is replaced only by another revision', () => {
+  const cluster = twoNodes();
+  cluster.becomesReady = ({ service }) => service !== 'init';
+  cluster.put('service', serviceOf('web', { after: ['init'] }));
+  for (const restart of [0, 1]) {
+    cluster.put('service', serviceOf('init', { restart, update: { min_ready_s: 60 } }));
+    cluster.settle();
+    const fresh = cluster.instances('init').filter(({ state }) => state === 'starting');
+    for (const record of fresh) cluster.put('instance', { ...record, state: 'completed' });
+    cluster.settle();
+    const { completed, ready, rollout, updated } = cluster.status('init') ?? {};
+    assert.deepEqual([ready, completed, updated, rollout?.state], [0, 1, 1, 'complete']);
+    assert.deepEqual(
+      cluster.instances('init').map(({ instance_id: id }) => id),
+      fresh.map(({ instance_id: id }) => id),
+    );
+  }
+  assert.equal(cluster.status('web')?.ready, 1);
+});
+
 test('ready instances of a dependency with a broken record count; without any, the status names the broken record', () => {
   const cluster = twoNodes();
   cluster.put('service', serviceOf('db'));

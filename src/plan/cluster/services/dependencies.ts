@@ -1,40 +1,54 @@
-// `after`: the services that must be ready before an instance of a service starts.
+// `after` and `after_started`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-import { desiredOf } from '#model/defaults.ts';
+import { dependenciesOf, desiredOf } from '#model/defaults.ts';
 import type { JobRun, Service } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
+import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { isReady } from './instances.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { ReportedCondition } from '#plan/cluster/status.ts';
 
-/** The services of `after` that are not ready, and why; undefined if an instance may start. */
-export function dependencyWait(context: PlanContext, service: Pick<Service, 'after'>): Explained<'waiting_for_dependency'> | undefined {
-  const waits = (service.after ?? []).flatMap((name) => {
-    const problem = waitFor(context, name);
+/** The services that new instances wait for, and why; undefined if an instance may start. */
+export function dependencyWait(
+  context: PlanContext,
+  service: Pick<Service, 'after' | 'after_started'>,
+): Explained<'waiting_for_dependency'> | undefined {
+  const waits = dependenciesOf(service).flatMap((name) => {
+    const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started');
     return problem === undefined ? [] : [{ name, problem }];
   });
   if (waits.length === 0) return undefined;
   return explain('waiting_for_dependency', { services: waits.map(({ name }) => name), problems: waits.map(({ problem }) => problem) });
 }
 
-function waitFor(context: PlanContext, name: string): string | undefined {
+function waitFor(context: PlanContext, name: string, until: 'ready' | 'started'): string | undefined {
   const { tables } = context.snapshot;
   const entry = tables.services.get(name);
   const broken = context.invalid.services.has(name);
   if (!entry && !broken) return `${name}: there is no such service`;
   // The instances and runs of a service count even if its record is broken.
-  if (hasReady(context, name)) return undefined;
+  if (until === 'ready' ? hasReady(context, name) : hasStarted(context, name)) return undefined;
   const isJob = entry ? entry.record.kind === 'job' : (tables.jobRuns.get(name)?.size ?? 0) > 0;
-  const wait = isJob ? jobWait(tables, name) : `${name}: it has no ready instance`;
+  const wait = isJob ? jobWait(tables, name) : `${name}: ${until === 'ready' ? 'it has no ready instance' : 'its app has not started'}`;
   return wait !== undefined && broken ? `${wait}, and its record is invalid` : wait;
 }
 
 function hasReady(context: PlanContext, name: string): boolean {
   for (const { record } of context.snapshot.tables.instances.get(name)?.values() ?? []) {
-    if (record.job === undefined && desiredOf(record) === 'running' && isReady(record, context.nodes.get(record.node_id))) return true;
+    if (record.job !== undefined || desiredOf(record) !== 'running') continue;
+    if (record.state === 'completed' || isReady(record, context.nodes.get(record.node_id))) return true;
   }
   return false;
+}
+
+/** An app that has exited since counts too. A registered app has started if it is ready. */
+function hasStarted(context: PlanContext, name: string): boolean {
+  const { instances, jobRuns } = context.snapshot.tables;
+  for (const { record } of instances.get(name)?.values() ?? [])
+    if (record.started && desiredOf(record) === 'running' && !isAbsent(context.nodes.get(record.node_id))) return true;
+  const { tasks = [] } = lastRun([...(jobRuns.get(name)?.values() ?? [])].map(({ record }) => record)) ?? {};
+  return tasks.some(({ exit_code: code }) => code !== undefined) || hasReady(context, name);
 }
 
 function jobWait(tables: ClusterTables, name: string): string | undefined {
@@ -97,14 +111,15 @@ export function cycleConditions(context: PlanContext, name: string): ReportedCon
   let found = suspectsOf.get(context);
   if (!found) {
     const after = new Map<string, readonly string[]>();
-    for (const [service, { record }] of context.snapshot.tables.services) if (record.after?.length) after.set(service, record.after);
+    for (const [service, { record }] of context.snapshot.tables.services)
+      if (record.after ?? record.after_started) after.set(service, dependenciesOf(record));
     found = suspects(after);
     suspectsOf.set(context, found);
   }
   const all = found;
   const way = all.has(name) ? cycleOf(name, (one) => all.get(one) ?? []) : undefined;
   if (!way) return [];
-  return [
-    { type: 'dependency_cycle', ...explain('dependency_cycle', { services: way }), key: context.key('service', name), path: '$.after' },
-  ];
+  const isInAfter = context.snapshot.tables.services.get(name)?.record.after?.includes(way[1] ?? '');
+  const path = isInAfter ? '$.after' : '$.after_started';
+  return [{ type: 'dependency_cycle', ...explain('dependency_cycle', { services: way }), key: context.key('service', name), path }];
 }

@@ -29,8 +29,9 @@ export interface InstanceView {
   stranded: boolean;
   /** Until when its service waits for its failed node (wall clock, ms). */
   heldUntilMs: number | undefined;
+  /** Ready, or completed: both are what its service requests. */
   ready: boolean;
-  /** Ready for at least min_ready_s. */
+  /** Ready for at least min_ready_s, or completed. */
   available: boolean;
   /** Ready, or perhaps ready: it is slow, or its lost node has returned, and the agent has not reported the instance yet. */
   mayServe: boolean;
@@ -91,7 +92,8 @@ function viewInstance(
   const node = context.nodes.get(record.node_id);
   const heldUntil = heldUntilMs(tables.services.get(record.service)?.record, node, context.snapshot);
   const failedWithNode = node.health === 'failed' && heldUntil === undefined;
-  const ready = isReady(record, node);
+  const completed = record.state === 'completed' && !failedWithNode;
+  const ready = completed || isReady(record, node);
   const slow = isSlow(record);
   const assignment = tables.assignments.get(record.service)?.get(key);
   const restored = assignment?.record.restored_at !== undefined;
@@ -111,7 +113,7 @@ function viewInstance(
     stranded: isStranded(context.snapshot, node.entry?.record, assignment?.record),
     heldUntilMs: heldUntil,
     ready,
-    available: ready && readyForMs >= minReadyMs,
+    available: completed || (ready && readyForMs >= minReadyMs),
     mayServe: ready || (node.health === 'alive' && (slow || hasReason(record, 'node_lost'))),
     slow,
   };

@@ -38,8 +38,8 @@ export function probeStateOf(
   return {
     ...next,
     passes: 0,
-    // The image may have another limit than the record.
-    failures: state === 'unhealthy' ? Math.max(failures, check.retries) : failures,
+    // The container may have another limit than the record.
+    failures: state === 'unhealthy' ? Math.max(failures, check.retries) : Math.min(failures, check.retries - 1),
     ...(unreadySinceMs !== undefined && { unreadySinceMs }),
     ...(failure && { reason: checkProblem(failure) }),
     ...(failure?.timeoutMs !== undefined && { timeoutMs: failure.timeoutMs }),

@@ -9,6 +9,7 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
   const { adoptions, context, decision, entry, replicas, running } = managed;
   const { revision, rollout } = decision;
   const ready = running.filter((view) => view.ready);
+  const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const all = [...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
   for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
   reportTimers(managed);
@@ -16,7 +17,8 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
   return {
     revision,
     desired: replicas,
-    ready: ready.length,
+    ready: ready.length - completed,
+    completed,
     updated: ready.filter((view) => view.record.revision === revision).length,
     rollout,
     imageDigest:

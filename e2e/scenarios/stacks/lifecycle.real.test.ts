@@ -1,0 +1,53 @@
+// When the services of a compose file start and end, on real Docker.
+import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
+import { instances, type Scene, startScene } from '#e2e/scenarios/support.ts';
+
+let scene: Scene;
+
+before(async () => {
+  const engine = await startPrivateDocker();
+  await ensureBenchImage(engine);
+  scene = await startScene(engine, { name: 'lifecycle', firstHost: 236, nodes: 2, caddy: false });
+});
+
+after(async () => {
+  await scene?.cluster.stop();
+  await scene?.engine.stop();
+});
+
+async function deploy(stack: string, services: object): ReturnType<Scene['cluster']['ctl']> {
+  const file = join(scene.cluster.dir, `${stack}.yaml`);
+  await writeFile(file, JSON.stringify({ services }));
+  return scene.cluster.ctl(['stack', 'deploy', stack, '-f', file, '--wait=300s']);
+}
+
+const exits = (code: number): object => ({ image: benchImage, entrypoint: ['/busybox', 'sh', '-c', `exit ${code}`] });
+const server = { image: benchImage, expose: [8080] };
+
+test('a stack is ready if a check calls the service that depends on it, and a service that exits with 0 stays completed', async () => {
+  const calls = { test: ['CMD', '/busybox', 'wget', '-qO-', 'http://second:8080/healthz'], interval: '1h' };
+  const deployed = await deploy('shop', {
+    setup: exits(0),
+    first: { ...server, healthcheck: calls },
+    second: { ...server, depends_on: ['first', 'setup'] },
+  });
+  assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+  const { cluster } = scene;
+  assert.match(deployed.stdout + deployed.stderr, /0\/1 ready, 1 completed/);
+  assert.match((await cluster.ctl(['stack', 'status', 'shop'])).stdout, /^shop-setup +completed /m);
+  assert.match((await cluster.ctl(['status'])).stdout, /^shop-setup .* 1 completed/m);
+  assert.match((await cluster.ctl(['why', 'shop-setup'])).stdout, /completed: the app exited with code 0/);
+  const [setup] = await instances(cluster, 'shop-setup');
+  assert.deepEqual([setup?.state, setup?.restarts], ['completed', undefined]);
+});
+
+test('a service with restart "no" that fails ends the wait with its exit code', async () => {
+  const deployed = await deploy('broken', { once: { ...exits(7), restart: 'no' } });
+  assert.equal(deployed.code, 1);
+  assert.match(deployed.stdout + deployed.stderr, /not_restarted: the app exited with code 7/);
+});

@@ -215,6 +215,11 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ],
   ['tmpfs: "/run/:exec,size=1m,mode=770"', { tmpfs: [{ path: '/run', size_bytes: 1_048_576, options: ['exec', 'mode=770'] }] }],
   ['volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 01770 } }]', { tmpfs: [{ path: '/t', options: ['mode=1770'] }] }],
+  [
+    'deploy: { mode: global, replicas: 1, placement: { constraints: [node.labels.zone == a], max_replicas_per_node: 1 } }',
+    {},
+    { mode: 'global', placement: { constraints: ['zone==a'] } },
+  ],
   ['x-mine: { a: 1 }', {}],
 ];
 
@@ -281,7 +286,8 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['depends_on: [db]', /depends_on.db is refused: .*--profile/],
   ['container_name: shop', /container_name is ignored: calls must use web/],
   ['networks: { default: { aliases: [www, WEB] } }', /the alias www is ignored: calls must use web/],
-  ['deploy: { mode: global }', /deploy.mode is refused/],
+  ['deploy: { mode: global-job }', /deploy.mode is refused/],
+  ['deploy: { mode: global, replicas: 2 }', /deploy.replicas is ignored/],
   ['deploy: { placement: { constraints: [node.role == manager] } }', /node.role == manager is refused/],
   ['deploy: { update_config: { order: start-first } }\nvolumes: ["data:/a"]', /order is ignored: only one instance/],
   ['build: .', /build: build the image example\/web:1 and push it/],

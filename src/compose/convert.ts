@@ -190,19 +190,19 @@ function fieldsIn({ run = {}, ...others }: Piece): string[] {
 }
 
 function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
-  const { health, update, replicas, ...others } = piece;
+  const { health, mode, update, replicas, ...others } = piece;
   const { jobs, stack } = scope.project;
   const naming = { ...(stack !== undefined && { stack }), ...(aliases.length > 0 && { aliases: [...aliases] }) };
   const base = { name, protocol: 'tcp', ports: {}, ...naming } as const;
   if (jobs.has(scope.service)) {
-    const hasCopies = update !== undefined || replicas !== undefined;
+    const hasCopies = [mode, update, replicas].some((field) => field !== undefined);
     const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) => scope.keys.has(key));
     for (const key of ignored) scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
     const start = stack === undefined ? `start it with photoncloud-ctl job run ${name}` : 'stack deploy starts it';
     scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };
   }
-  const rest = { ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };
+  const rest = { ...(mode && { mode }), ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };
   // With a writable volume, the previous instance always stops first.
   const isStartFirst = update?.order === 'start-first' && dataVolumes(others.run).length > 0;
   if (isStartFirst)

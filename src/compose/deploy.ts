@@ -107,8 +107,8 @@ function updateOf(part: Part, scope: Scope): Piece {
 }
 
 const modes: Rule = (part, scope) => {
-  if (textOf(part) !== 'replicated')
-    scope.report('refused', part, 'deploy.mode', `${textOf(part)} is not supported; set replicas, and max_replicas_per_node: 1`);
+  if (textOf(part) === 'global') return { mode: 'global' };
+  if (textOf(part) !== 'replicated') scope.report('refused', part, 'deploy.mode', `must be replicated or global; found ${textOf(part)}`);
   return {};
 };
 
@@ -137,5 +137,11 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
 export const deploy: Rule = (part, scope) => {
   const keys: Fields = fieldsOf(part);
-  return join([...keys].map(([name, value]) => (plainOf(value) === null ? {} : (rules.get(name)?.(value, scope) ?? {}))));
+  const piece = join([...keys].map(([name, value]) => (plainOf(value) === null ? {} : (rules.get(name)?.(value, scope) ?? {}))));
+  if (piece.mode !== 'global') return piece;
+  // Docker Compose accepts these beside the mode, and they change nothing about one instance on each machine.
+  const { placement: { constraints } = {}, replicas: count, ...others } = piece;
+  if (count !== undefined && count !== 1)
+    scope.report('ignored', keys.get('replicas') ?? part, 'deploy.replicas', 'each machine runs one instance');
+  return { ...others, ...(constraints && { placement: { constraints } }) };
 };

@@ -326,6 +326,11 @@ export function replicasOf(service: Pick<t.Service, 'replicas' | 'stopped'>): nu
   return service.stopped ? 0 : (service.replicas ?? 1);
 }
 
+/** Whether the nodes decide the number of instances, and not `replicas`. */
+export function isGlobal({ mode, stopped }: Pick<t.Service, 'mode' | 'stopped'>): boolean {
+  return mode === 'global' && !stopped;
+}
+
 /** The services that new instances wait for, until they are ready or until they have started. */
 export function dependenciesOf({ after = [], after_started: started = [] }: Pick<t.Service, 'after' | 'after_started'>): string[] {
   return [...new Set([...after, ...started])];

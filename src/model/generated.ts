@@ -354,7 +354,7 @@ export interface Run {
    */
   stop_timeout_s?: number;
   /**
-   * When the agent restarts a container that exits by itself. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
    */
   restart_policy?: 'always' | 'on-failure' | 'never';
   /**
@@ -2460,6 +2460,10 @@ export interface Service {
    */
   stack?: string;
   aliases?: Aliases;
+  /**
+   * `replicated`: as many instances as `replicas`. `global`: one on each node that matches `placement`.
+   */
+  mode?: 'replicated' | 'global';
   /**
    * Number of instances.
    */

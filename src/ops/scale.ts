@@ -19,5 +19,10 @@ function scaled({ stopped: _stopped, ...service }: Service, replicas: number): S
     throw new PhotonError('invalid_argument', `has no replicas, because it ${service.run ? 'is a job' : 'has no run'}`, {
       where: `service/${service.name}`,
     });
+  if (service.mode === 'global')
+    throw new PhotonError('invalid_argument', 'has no replicas, because its mode is global', {
+      where: `service/${service.name}`,
+      next: 'Choose its nodes with placement',
+    });
   return replicasOf(service) === replicas ? service : { ...service, replicas };
 }

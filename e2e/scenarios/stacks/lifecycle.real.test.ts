@@ -46,6 +46,18 @@ test('a stack is ready if a check calls the service that depends on it, and a se
   assert.deepEqual([setup?.state, setup?.restarts], ['completed', undefined]);
 });
 
+test('a global service runs on each node, and leaves a drained one', async () => {
+  const { cluster } = scene;
+  const deployed = await deploy('all', { agent: { ...server, stop_grace_period: '0s', deploy: { mode: 'global' } } });
+  assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+  const nodes = async (): Promise<string[]> => (await instances(cluster, 'all-agent')).map(({ node_id: id }) => id).sort();
+  const [first = '', second] = cluster.agents.map(({ nodeId }) => nodeId);
+  assert.deepEqual(await nodes(), [first, second]);
+  const drained = await cluster.ctl(['node', 'drain', first, '--wait=300s']);
+  assert.equal(drained.code, 0, drained.stdout + drained.stderr);
+  assert.deepEqual(await nodes(), [second]);
+});
+
 test('a service with restart "no" that fails ends the wait with its exit code', async () => {
   const deployed = await deploy('broken', { once: { ...exits(7), restart: 'no' } });
   assert.equal(deployed.code, 1);

@@ -109,7 +109,7 @@ export function labelsText(labels: t.Labels | undefined): string {
 }
 
 export function readyCell(service: t.Service, status: t.ServiceStatus | undefined): Cell {
-  if (!status) return { text: service.run ? `?/${replicasOf(service)}` : '?' };
+  if (!status) return { text: service.run && service.mode !== 'global' ? `?/${replicasOf(service)}` : '?' };
   return { text: `${status.ready}/${status.desired}`, tone: status.ready + (status.completed ?? 0) >= status.desired ? 'good' : 'warn' };
 }
 

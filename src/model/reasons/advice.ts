@@ -102,6 +102,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ca_certificate_valid: 'nothing: the certificate expires',
   // Services and their rollouts.
   no_node: 'free capacity on a node, add a node, or ask for less: placement, resources, ports',
+  node_unfit: ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
+  no_matching_node: ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
   bound: ({ release }, { volume }) =>
     `${volume === undefined ? 'to let it move' : 'to start elsewhere without its data'}: ${release}; or scale the service down`,
   data_apart: ({ edit }) =>
@@ -148,6 +150,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   task_running: ({ run }) => `wait for the run to end, or stop it: photoncloud-ctl job stop ${run}`,
   service_deleted: ({ instance }) => `delete the instance: ${deleteCommand(instance)}`,
   unmanaged: ({ instance }) => `stop it, then delete its record: ${deleteCommand(instance)}`,
+  leaves_last: 'nothing: it stops by itself',
   replacement_pending: ({ node, service }) => `run photoncloud-ctl why service/${service}; to end the drain: ${uncordonCommand(node)}`,
   engine_unreachable: "check that the engine runs on the node (systemctl status docker), and the agent's socket setting",
   engine_failed: "read the engine's log on the node; the agent retries",

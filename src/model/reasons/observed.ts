@@ -65,5 +65,6 @@ export const observedReasons = {
   task_running: row({ job: 'text' }, ({ job }) => `it runs a task of job ${job}`),
   service_deleted: row({}, () => 'its service is deleted, and it was registered by hand'),
   unmanaged: row({}, () => 'it was started outside PhotonCloud'),
+  leaves_last: row({}, () => 'its service is global: it stops when the other instances have left the node'),
   replacement_pending: row({}, () => 'it stays until another instance is ready in its place'),
 } as const;

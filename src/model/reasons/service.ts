@@ -28,6 +28,9 @@ export const serviceReasons = {
     { instance: 'text', node: 'text', volume: 'text' },
     ({ instance, node, volume }) => `${instance} stays with node ${node}, which is failed: ${tieText(volume)}`,
   ),
+  /** `problem`: why the instance of a global service does not fit on its node. */
+  node_unfit: row({ node: 'text', problem: 'text' }, ({ node, problem }) => `its instance on node ${node} cannot start: ${problem}`),
+  no_matching_node: row({}, () => 'it runs on each node that matches its placement and its driver, and there is none'),
   // Its instances.
   /** `replace_after_s`: how long the service waits for the node; absent: until the node counts as failed. */
   node_lost: row({ node: 'text', instance: 'text?', replace_after_s: 'number?' }, ({ node, instance, replace_after_s: afterS }) => {

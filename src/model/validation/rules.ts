@@ -38,6 +38,7 @@ function checkService(service: Service, refuse: Refuse): void {
     refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for people in policies; choose another name`);
   checkStack(service, refuse);
   checkJob(service, refuse);
+  checkGlobal(service, refuse);
   if (service.kind !== 'job' && calledProtocolOf(service) === undefined) checkPortless(service, refuse);
   const version = service.metadata?.['version'];
   if (version !== undefined && version.length > 128) {
@@ -107,6 +108,7 @@ function checkExtraPorts(service: Service, refuse: Refuse): void {
 }
 
 const serviceOnly = [
+  'mode',
   'replicas',
   'stopped',
   'last_update',
@@ -134,6 +136,15 @@ function checkJob(service: Service, refuse: Refuse): void {
     const at = service[field]?.indexOf(service.name) ?? -1;
     if (at >= 0) refuse(childPath(`$.${field}`, at), service.name, 'self', 'must not contain the service itself');
   }
+}
+
+function checkGlobal({ mode, placement = {}, replicas, run }: Service, refuse: Refuse): void {
+  if (mode !== 'global') return;
+  if (!run) refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
+  const counts = { replicas, 'placement.spread': placement.spread, 'placement.max_per_node': placement.max_per_node };
+  for (const [path, value] of Object.entries(counts))
+    if (value !== undefined)
+      refuse(`$.${path}`, value, 'global', 'is not for mode global, which runs one instance on each node; leave it out');
 }
 
 function checkDriver(run: Run, refuse: Refuse): void {

@@ -1,5 +1,5 @@
 // The state of the services of a stack.
-import { replicasOf } from '#model/defaults.ts';
+import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
@@ -65,7 +65,7 @@ function stateOfService(
   instances: { valid: readonly ServiceInstance[]; unreadable: number },
 ): ServiceState {
   const { name, run } = record;
-  const replicas = run && { replicas: replicasOf(record) };
+  const replicas = run && !isGlobal(record) ? { replicas: replicasOf(record) } : undefined;
   const observed = { service: modRevision, status, instances: instances.valid, unreadable: instances.unreadable, ...replicas };
   const { state, text } = progressOf({ service: name, modRevision }, observed);
   const common = { service: name, ready: status?.ready ?? 0, desired: replicas?.replicas ?? status?.desired ?? 0, image: programOf(run) };

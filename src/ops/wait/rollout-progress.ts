@@ -18,7 +18,7 @@ export interface Observed {
   service: number | undefined;
   /** A job is done once the controller has seen it. */
   isJob?: boolean;
-  /** Desired instances; undefined if PhotonCloud does not start them. */
+  /** Desired instances; undefined if PhotonCloud does not start them, or if the service is global. */
   replicas?: number;
   status: ServiceStatus | undefined;
   instances: readonly ServiceInstance[];

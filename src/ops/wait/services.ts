@@ -1,6 +1,6 @@
 // Waits for services: until they reach their desired state, or until they are gone.
 import { count } from '#model/count.ts';
-import { replicasOf } from '#model/defaults.ts';
+import { isGlobal, replicasOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
@@ -62,7 +62,7 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   return {
     service: record?.modRevision,
     isJob: desired?.kind === 'job',
-    ...(desired?.run && { replicas: replicasOf(desired) }),
+    ...(desired?.run && !isGlobal(desired) && { replicas: replicasOf(desired) }),
     status: status?.ok ? (status.entry.record as ServiceStatus) : undefined,
     instances,
     unreadable,

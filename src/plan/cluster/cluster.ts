@@ -117,6 +117,7 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
 function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
+  if (service.mode === 'global') return false;
   // An instance that does not start may move after a while, or when another node changes.
   return ![...(context.snapshot.tables.instances.get(name)?.values() ?? [])].some(({ record }) => record.state === 'starting');
 }

@@ -161,7 +161,7 @@ export class SharedVolumes {
     const sources = shareableVolumes(service.run);
     const written = new Set(dataVolumes(service.run).map(({ source }) => source));
     const common = { sources, replicas: replicasOf(service), isJob: serviceKindOf(service) === 'job' };
-    const isApart = service.placement?.max_per_node === 1;
+    const isApart = service.mode === 'global' || service.placement?.max_per_node === 1;
     for (const source of sources) this.#of(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
   }
 

@@ -1,5 +1,5 @@
 // Explains a service.
-import { dependenciesOf, desiredOf, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
+import { dependenciesOf, desiredOf, isGlobal, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
@@ -103,7 +103,8 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
     return [`a job: ${what}, driver ${run.driver}, ${when}`];
   }
   const replicas = replicasOf(service);
-  const lines = [`${replicas} ${replicas === 1 ? 'instance' : 'instances'} of ${what}, driver ${run.driver}`];
+  const number = isGlobal(service) ? 'on each matching node, 1 instance' : `${replicas} ${replicas === 1 ? 'instance' : 'instances'}`;
+  const lines = [`${number} of ${what}, driver ${run.driver}`];
   if (service.stopped) lines.push('stopped until stack start');
   if (updateOf(service).paused) lines.push('rollouts paused');
   if (dependenciesOf(service).length > 0) lines.push(`starts after ${dependenciesOf(service).join(', ')}`);
@@ -164,7 +165,7 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
   );
 }
 
-const startReasons: ReadonlySet<string> = new Set(['no_node', 'waiting_for_dependency']);
+const startReasons: ReadonlySet<string> = new Set(['no_node', 'node_unfit', 'waiting_for_dependency']);
 
 /** Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is an obstacle. */
 function blockPrevious(why: Why, name: string, revision: string): boolean {

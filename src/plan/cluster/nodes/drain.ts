@@ -85,6 +85,7 @@ export function holderOf(tables: ClusterTables, { service, record, broken }: Lef
       return { reason: 'invalid_record', message: 'the record of its service is invalid' };
   if (!tables.services.has(service)) return explain('service_deleted');
   if (tables.services.get(service)?.record.run === undefined) return explain('unmanaged');
+  if (tables.services.get(service)?.record.mode === 'global') return explain('leaves_last');
   const blocked = (tables.statuses.get(service)?.record.blocked ?? []).filter(({ slot }) => slot === undefined || slot === record.slot);
   const [own] = [...blocked].sort((a, b) => Number(a.slot === undefined) - Number(b.slot === undefined));
   return own ?? explain('replacement_pending');

@@ -43,9 +43,9 @@ interface Filter {
 export const filters = {
   active: {
     scope: 'service',
-    fits: ({ view }, { driver }) => isPlaceable(view, driver),
+    fits: ({ view }, request) => isPlaceable(seenBy(request, view), request.driver),
     lack: () => 'take new instances',
-    explain: ({ view }) => reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(view) }),
+    explain: ({ view }, request) => reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(seenBy(request, view)) }),
     relax: (search) => changeNodes(search, ({ view }) => ({ view: inService(view) })),
   },
   driver: {
@@ -169,6 +169,10 @@ function inService(view: NodeView): NodeView {
 // ---------------------------------------------------------------- testing
 
 type Placement = NonNullable<Service['placement']>;
+
+function seenBy({ isGlobal }: PlacementRequest, view: NodeView): NodeView {
+  return isGlobal ? { ...view, intent: 'active' } : view;
+}
 
 /** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
 export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {

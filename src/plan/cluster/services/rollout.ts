@@ -3,7 +3,7 @@
 // replicas. Its deadline always applies, except during a pause. A revision that missed the deadline gets no new instances while the
 // previous one is known; with auto_rollback, the previous one is restored. A paused rollout replaces nothing, and missing instances run the
 // previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
-import { replicasOf, updateOf } from '#model/defaults.ts';
+import { updateOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -29,6 +29,7 @@ export interface RolloutDecision {
 /** The input of `decideRollout`. Times are ms since 1970. */
 export interface RolloutInput {
   service: Entry<Service>;
+  replicas: number;
   revision: string;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
@@ -75,7 +76,7 @@ function afterRequest(input: RolloutInput): RolloutState {
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
   if (recorded.revision !== revision) return beginRollout(input, isProven ? recorded.revision : previous);
-  if (state === 'complete') return isProven || replicasOf(service.record) === 0 ? recorded : beginRollout(input, previous);
+  if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
   const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0);
   if (state === 'failed' || state === 'rolled_back') return isEdited ? beginRollout(input, previous) : recorded;
   const isPaused = canPause(input, previous);
@@ -108,7 +109,7 @@ function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
 function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState {
   const { isComplete, nowMs, revisions, service } = input;
   const { from_revision: previous, state } = rollout;
-  if (isComplete && state !== 'complete' && state !== 'rolled_back') return completed(rollout, replicasOf(service.record) > 0);
+  if (isComplete && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
   const { auto_rollback: mayRollBack, deadline_s: deadlineS } = updateOf(service.record);
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;

@@ -12,7 +12,7 @@ import { hasRoom, mayMove, type Pass, sharesData, start, waitsForData, waitsForD
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
-    for (const { view } of occupants) stop(pass, view, 'there are more instances than replicas');
+    for (const { view } of occupants) stopSurplus(pass, view);
   },
   filled: (pass, { filler, occupants }) => {
     if (filler) for (const occupant of occupants) if (occupant.view !== filler) retire(pass, occupant, filler);
@@ -35,10 +35,19 @@ export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
 /** With a surge, slots whose successors may find no room come last: the replacement of other slots frees room for them. */
 function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Slot[] {
   const outdated = slots.filter((slot) => slot.state !== 'surplus' && slot.occupants.some(({ state }) => state === 'outdated'));
-  if (outdated.length < 2 || managed.update.order === 'stop-first' || budget.starts <= 0) return slots;
+  if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0) return slots;
   const late = new Map(outdated.map((slot) => [slot, managed.placer().lateness(requestFor(managed, slot.number))]));
   const turn = (slot: Slot): number => late.get(slot) ?? (slot.state === 'empty' ? Number.MAX_VALUE : 0);
   return slots.toSorted((a, b) => turn(a) - turn(b));
+}
+
+/** The instance of a global service leaves a node whatever the budget, as no other instance replaces it. */
+function stopSurplus(pass: Pass, view: InstanceView): void {
+  const { context, service, slotNodes } = pass.managed;
+  if (!slotNodes) return stop(pass, view, 'there are more instances than replicas');
+  if ([...slotNodes.values()].includes(view.node.id)) return stop(pass, view, `node ${view.node.id} has another instance`);
+  spendStop(pass.budget, view);
+  endInstance(context, view, `the service no longer runs on node ${view.node.id}`, drainOf(service));
 }
 
 /** Ends an extra instance of a filled slot as soon as `filler` can replace it. */

@@ -100,6 +100,10 @@ function specFor({ context, decision, service }: ManagedService, revision: strin
 function classifyPlace(managed: ManagedService, view: InstanceView, node: Node): Classified {
   const { id } = view.node;
   if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
+  if (managed.slotNodes) {
+    const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
+    return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };
+  }
   const driver = assignedDriver(view);
   if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);

@@ -1,6 +1,6 @@
 // The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
 // Guarantees: decides nothing about instances, and writes nothing.
-import { replicasOf, updateOf } from '#model/defaults.ts';
+import { isGlobal, replicasOf, updateOf } from '#model/defaults.ts';
 import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
@@ -11,6 +11,7 @@ import { type PlacementRequest, requestOf } from '#plan/cluster/placement/reques
 import { Placer } from '#plan/cluster/placement/placer.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
+import { globalSlots } from './global.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { startWait } from '#plan/cluster/services/grants.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/cluster/services/instances.ts';
@@ -31,6 +32,8 @@ export interface ManagedService {
   /** What the requested revision runs; undefined until the registry has answered. */
   image: RevisionImage | undefined;
   replicas: number;
+  /** Of a global service: the node of each slot. */
+  slotNodes: ReadonlyMap<number, string> | undefined;
   update: ReturnType<typeof updateOf>;
   /** How many more instances replicas and max_surge allow. */
   room: number;
@@ -44,8 +47,9 @@ export interface ManagedService {
 export function observeService(context: PlanContext, entry: Entry<Service>): ManagedService {
   const service = entry.record;
   const update = updateOf(service);
-  const replicas = replicasOf(service);
   const found = partsOf(context, service.name, 1000 * update.min_ready_s);
+  const slotNodes = isGlobal(service) ? globalSlots(context, service, found) : undefined;
+  const replicas = slotNodes?.size ?? replicasOf(service);
   const running = found.instances.filter((view) => !view.isEnding && !view.gone);
   const room = replicas + update.max_surge - found.instances.filter(exists).length - found.orphans.length - found.broken.length;
   const { tables, nowMs } = context.snapshot;
@@ -53,6 +57,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   const image = imageOfRevision(context, service, revision, found.instances);
   const decision = decideRollout({
     service: entry,
+    replicas,
     revision,
     imageDigest: image?.image_digest,
     status: tables.statuses.get(service.name),
@@ -75,6 +80,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     decision,
     image,
     replicas,
+    slotNodes,
     update,
     room,
     placer: once(() => new Placer(context.fleet(), requestOf(service, decision.target.spec, { slot: 0 }), stayingNodes(parts))),
@@ -134,12 +140,17 @@ function stayingNodes({ instances }: ServiceParts): Map<number, string> {
 
 /** What the next instance of a slot needs from a node. */
 export function requestFor(
-  { decision, parts, service }: ManagedService,
+  { decision, parts, service, slotNodes }: ManagedService,
   slot: number,
   more: Pick<Partial<PlacementRequest>, 'boundTo' | 'isPatient'> = {},
 ): PlacementRequest {
   const replaced = parts.instances.filter((view) => view.record.slot === slot && exists(view) && !view.isEnding);
-  return requestOf(service, decision.target.spec, { slot, replaces: replaced.map((view) => view.node.id), ...more });
+  return requestOf(service, decision.target.spec, {
+    slot,
+    replaces: replaced.map((view) => view.node.id),
+    ...more,
+    ...(slotNodes && { boundTo: slotNodes.get(slot), isPatient: false }),
+  });
 }
 
 /** Whether only the operator may move an instance to another node. */

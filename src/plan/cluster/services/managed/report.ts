@@ -10,7 +10,8 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
   const { revision, rollout } = decision;
   const ready = running.filter((view) => view.ready);
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
-  const all = [...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
+  const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
+  const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
   for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
   reportTimers(managed);
   const images = imagesOf(managed);

@@ -56,6 +56,7 @@ export function classifySlots(managed: ManagedService, orphans: readonly Entry<A
     if (record.slot !== undefined && record.desired === 'running') candidate(found, record.slot).isUnknown = true;
   const broken = parts.broken.map((record) => slotOfBroken(parts.name, record));
   for (const number of broken) if (number !== undefined) candidate(found, number).isUnknown = true;
+  if (managed.slotNodes) return { slots: slotsOnNodes(found, managed.slotNodes), blocked };
   const room = Math.max(0, replicas - broken.filter((number) => number === undefined).length);
   return { slots: chooseSlots(found, room), blocked };
 }
@@ -86,6 +87,18 @@ function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number): Slot[
   for (let number = 0; kept.length + empty.length < room; number++)
     if (!found.has(number)) empty.push({ number, state: 'empty', occupants: [] });
   return [...surplus.map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants })), ...kept.map(stateOf), ...empty];
+}
+
+/** The slots of a global service. An instance with data on a failed node stays, so that no second one starts beside it if the node returns. */
+function slotsOnNodes(found: ReadonlyMap<number, Candidate>, slotNodes: ReadonlyMap<number, string>): Slot[] {
+  const stays = ({ state, view }: Occupant): boolean => view.failedWithNode && state === 'current';
+  const surplus = [...found.values()]
+    .filter(({ number }) => !slotNodes.has(number))
+    .map(({ number, occupants }): Slot => ({ number, state: 'surplus', occupants: occupants.filter((one) => !stays(one)) }));
+  const numbers = [...slotNodes.keys()].sort((a, b) => a - b);
+  const empty = numbers.filter((number) => !found.has(number)).map((number): Slot => ({ number, state: 'empty', occupants: [] }));
+  // A node without an instance comes first: a rollout must not use up the starts.
+  return [...surplus, ...empty, ...numbers.flatMap((number) => found.get(number) ?? []).map(stateOf)];
 }
 
 function stateOf({ isUnknown, number, occupants }: Candidate): Slot {

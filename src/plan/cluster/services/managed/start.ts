@@ -1,7 +1,7 @@
 // Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
 import { dataVolumes } from '#model/defaults.ts';
 import type { ServiceInstance } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { planAction, type PlanContext } from '#plan/cluster/context.ts';
 import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
@@ -79,7 +79,9 @@ export function waitsForDependency({ blocked, managed }: Pass, slot: number): bo
 }
 
 /** Where the instance must run because of its volumes. */
-function homeFor({ context, decision, parts, service }: ManagedService, slot: number): SharedHome | undefined {
+function homeFor({ context, decision, parts, service, slotNodes }: ManagedService, slot: number): SharedHome | undefined {
+  // Each instance of a global service uses the volumes of its own node.
+  if (slotNodes) return undefined;
   const { run } = decision.target.spec;
   const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node));
   // An instance without an assignment is assumed to use the same volumes.
@@ -198,10 +200,17 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
     pass.waitsForEnd ??= 'this spreads the replicas better';
     return undefined;
   }
-  const reason = tie ? explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)] }) : placed.reason;
+  const reason = whyNotThere(managed, request, tie) ?? placed.reason;
   const retryAt = placed.lacksPorts ? portsFreeAt(context) : undefined;
   blocked.push({ slot, ...reason, ...(retryAt !== undefined && { retryAt }) });
   return undefined;
+}
+
+/** Undefined if the instance may run on several nodes. */
+function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
+  const node = managed.slotNodes?.get(request.slot);
+  if (node !== undefined) return explain('node_unfit', { node, problem: lackOf(managed, node, request) });
+  return tie && explain('no_node', { ...tie, lacks: [lackOf(managed, tie.node, request)] });
 }
 
 /** Why an instance can't start on its only possible node. */

@@ -143,6 +143,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
     new PassEvents(interfaces, named.events),
     named.probes,
+    named.listening,
     interfaces.tunnels,
     interfaces.usage,
     interfaces.volumes,

@@ -6,6 +6,7 @@ import { Actions } from './actions.ts';
 import type { ApplyContext } from './apply.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
 import { listEngines } from './drivers/engines.ts';
+import { ListeningPorts } from './health/listening-ports.ts';
 import { Hooks } from './health/pre-stop-hooks.ts';
 import { Probes } from './health/probe-scheduler.ts';
 import { NodeIdentity } from './identity/node-certificate.ts';
@@ -99,8 +100,9 @@ export function createNamedParts(wiring: Wiring) {
   });
   const probes = new Probes({ ...common, onChange: mark });
   const actions = new Actions({ context, events, metrics, onFree: mark });
-  const snapshots = new SnapshotMaker({ context, observer, revocations });
-  return { actions, context, events, identity, probes, records, reports, revocations, saved, session, snapshots };
+  const listening = new ListeningPorts({ ...common, onChange: mark });
+  const snapshots = new SnapshotMaker({ context, listening, observer, revocations });
+  return { actions, context, events, identity, listening, probes, records, reports, revocations, saved, session, snapshots };
 }
 
 /** What the handlers of actions and the snapshot share. */

@@ -297,6 +297,7 @@ export class MeshAgent implements Serving {
             hasOwnServers: !forwardsDns,
             admits: (socket) => service.admits(socket),
             call: (socket, target) => service.call(socket, target),
+            carry: (stream, target) => service.carry(stream, target),
           },
         ]
       : [];

@@ -42,6 +42,7 @@ export const schema: ConfigSchema = {
           id: label,
           app_addr: listenAddress,
           mesh_bind_addr: listenAddress,
+          every_port: { type: 'boolean', default: false },
           draining: { type: 'boolean', default: false },
           drain_until: { type: 'string', format: 'date-time' },
           extra_port: {

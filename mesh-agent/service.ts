@@ -2,6 +2,7 @@
 // Guarantees: a configuration change affects only what changed, and closes no other connection; a port that cannot be opened is reported as
 // a problem and retried; an invalid certificate leaves the previous one in use.
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import { trafficOf } from '#model/defaults.ts';
@@ -200,7 +201,7 @@ export class MeshService {
   }
 
   /** Whether the app may open another connection; if so, counts it. */
-  admits(socket: Socket): boolean {
+  admits(socket: Duplex): boolean {
     return this.#client.connect(socket);
   }
 
@@ -228,6 +229,11 @@ export class MeshService {
   call(socket: Socket, service: string): Promise<void> {
     this.#byName.add(socket);
     return this.#outbound.upstream(socket, { service, isChecked: true });
+  }
+
+  /** The same for the datagrams of a UDP client. */
+  carry(stream: Duplex, service: string): Promise<void> {
+    return this.#outbound.carry(stream, service);
   }
 
   /** Reads key, certificate and bundle again; returns whether they changed. */

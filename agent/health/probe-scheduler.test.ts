@@ -20,7 +20,7 @@ test('an exception in a probe skips only that probe', async () => {
   const clock = new SimulatedClock();
   let asked = 0;
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
-  const prober = { probe, call: () => assert.fail('nothing is stopped') };
+  const prober = { probe, listeners: () => [], call: () => assert.fail('nothing is stopped') };
   const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, engines: {}, onChange: () => undefined });
   probes.follow({ work: [work] });
   await clock.advance(20_000);

@@ -35,6 +35,7 @@ export function createProber(): Prober {
       const answer = await probes[target.type](target);
       return answer.ok ? fromApp(target) : explained(answer, target);
     },
+    listeners: listenersBeside,
     call: async (target) => {
       const answer = await requestStatus(target, 'POST', 'photoncloud-agent');
       return answer.ok && answer.status >= 400 ? fail(`it answered ${answer.status}`) : answer;

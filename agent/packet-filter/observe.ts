@@ -101,6 +101,7 @@ export class FilterObserver implements Part {
       users: await uidsOf(users),
       ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
       addresses: this.#addresses.current(),
+      exactAddresses: this.#addresses.exact(),
       namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
       isNodeDeleted,
       hosts: { text: await packetFilter.readHosts(), hasNames: this.#hasNames },

@@ -54,6 +54,11 @@ export class ServiceAddresses {
     return found;
   }
 
+  /** The addresses of services with `every_port`. */
+  exact(): string[] {
+    return [...this.#records.values()].flatMap(({ address, every_port: isExact }) => (isExact ? [address] : []));
+  }
+
   close(): void {
     this.#mirror?.close();
   }

@@ -289,6 +289,7 @@ export class Reporter {
     const image = images.get(assignment.image_digest ?? assignment.run?.image ?? '');
     return {
       restarts: before + (restarts.get(name) ?? 0),
+      ...(memory.listening && { listening: memory.listening }),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),
     };

@@ -33,6 +33,7 @@ import {
 import { supersededView } from '#plan/node/certificates/trust-bundle.ts';
 import type { ApplyContext } from '#agent/apply.ts';
 import { caddyProcess, certifiedHosts } from '#agent/caddy/caddy.ts';
+import type { ListeningPorts } from '#agent/health/listening-ports.ts';
 import type { StoreReading } from './desired.ts';
 import type { CertificateCheck } from '#agent/identity/node-certificate.ts';
 import type { Machine, Observer } from './observe.ts';
@@ -52,6 +53,7 @@ export interface SnapshotRequest {
 
 export class SnapshotMaker {
   readonly #context: ApplyContext;
+  readonly #listening: ListeningPorts;
   readonly #observer: Observer;
   readonly #revocations: Revocations;
   #memory = new Map<string, InstanceMemory>();
@@ -65,8 +67,9 @@ export class SnapshotMaker {
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
 
-  constructor(options: { context: ApplyContext; observer: Observer; revocations: Revocations }) {
+  constructor(options: { context: ApplyContext; listening: ListeningPorts; observer: Observer; revocations: Revocations }) {
     this.#context = options.context;
+    this.#listening = options.listening;
     this.#observer = options.observer;
     this.#revocations = options.revocations;
   }
@@ -126,7 +129,8 @@ export class SnapshotMaker {
       busy,
       waits,
     };
-    this.#memory = remember(base, await this.#withConnections(base), probes, () => interfaces.random.next());
+    const work = this.#listening.observe(await this.#withConnections(base), probes);
+    this.#memory = remember(base, work, probes, () => interfaces.random.next());
     return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
   }
 

@@ -28,6 +28,8 @@ export interface InstanceConfig {
   app: Address;
   /** Address where the mesh accepts calls for this instance. */
   bind: Address;
+  /** Set if callers may name any other port of the app's host, except those whose requests are parsed. */
+  everyPort?: { except: readonly number[] };
   draining: boolean;
   /** When the agent stops the app even with open connections, ms since 1970. Absent if unknown. */
   drainUntil?: number;
@@ -94,7 +96,7 @@ interface ConfigFile {
     app_addr?: string;
     mesh_bind_addr?: string;
   };
-  instance: (PortFields & { id: string; draining: boolean; drain_until?: string; extra_port: ExtraPortFields[] })[];
+  instance: (PortFields & { id: string; every_port?: boolean; draining: boolean; drain_until?: string; extra_port: ExtraPortFields[] })[];
   upstream: (CalledPort & { bind: string })[];
   cluster: Omit<ClusterConfig, 'chainfire_endpoint'> & { chainfire_endpoint: string | string[] };
   mtls: { mode: MeshMode; ca_cert_path?: string; cert_path?: string; key_path?: string };
@@ -135,7 +137,7 @@ function instanceOfSingleForm({ service }: ConfigFile, file: string): ConfigFile
 
 /** The main port of an instance, then its extra ports. */
 function portsOf(
-  { drain_until: until, draining, extra_port: extra, id, ...main }: ConfigFile['instance'][number],
+  { drain_until: until, draining, every_port: hasEveryPort, extra_port: extra, id, ...main }: ConfigFile['instance'][number],
   protocol: Service['protocol'],
   { file, path }: { file: string; path: string },
 ): InstanceConfig[] {
@@ -144,15 +146,14 @@ function portsOf(
     app: addressOf(app_addr, file, `${at}.app_addr`),
     bind: addressOf(mesh_bind_addr, file, `${at}.mesh_bind_addr`),
   });
-  return [
-    { ...shared, protocol, ...addresses(main, path) },
-    ...extra.map((one, at) => ({
-      ...shared,
-      port: one.port,
-      protocol: one.protocol,
-      ...addresses(one, `${path}.extra_port[${at}]`),
-    })),
-  ];
+  const others = extra.map((one, at) => ({
+    ...shared,
+    port: one.port,
+    protocol: one.protocol,
+    ...addresses(one, `${path}.extra_port[${at}]`),
+  }));
+  const except = others.flatMap((one) => (one.protocol === 'tcp' ? [] : [one.app.port]));
+  return [{ ...shared, protocol, ...addresses(main, path), ...(hasEveryPort && { everyPort: { except } }) }, ...others];
 }
 
 function identityOf(mtls: ConfigFile['mtls'], file: string): IdentityFiles | undefined {

@@ -9,14 +9,15 @@ import { createStateFiles, type StateFiles } from '#platform/system/state-files.
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
 import type { ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, Service, ServiceInstance } from '#model/generated.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { calledName, parseCalledName } from '#model/address.ts';
-import { calledProtocolOf, extraPortsOf } from '#model/defaults.ts';
+import { calledName, type CalledPort, parseCalledName } from '#model/address.ts';
+import { calledProtocolOf, declaredPortsOf, extraPortsOf, hasEveryPort } from '#model/defaults.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
 import { type Access, meshAccessOf } from '#plan/security/access-policy.ts';
 import type { PolicyTarget } from '#plan/security/mtls-policy.ts';
 import { isSlow } from '#plan/shared/observed-instance.ts';
+import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { type KnownStore, Records } from './record-watch.ts';
 import { noStateFile, type StateFile, stateFile } from './state-file.ts';
 
@@ -26,6 +27,8 @@ export interface Endpoint {
   /** Port of the app itself. */
   port: number;
   meshPort: number | undefined;
+  /** The port of the app, if the mesh port leads to several. */
+  namedPort?: NamedPort;
 }
 
 /** A called service at one of its ports, as far as it is known. */
@@ -46,8 +49,12 @@ export interface Target {
   endpoints: Endpoint[];
   /** An instance is starting, and may be ready at any moment. */
   isStarting: boolean;
+  /** Whether `extra` has all ports that lead to the service. Otherwise the remaining ones lead to its main port. */
+  isExact: boolean;
   /** The service at each extra port. */
   extra: ReadonlyMap<number, Target>;
+  /** The same for its UDP ports. */
+  udp?: ReadonlyMap<number, Target>;
 }
 
 export interface DiscoveryOptions {
@@ -168,15 +175,16 @@ export class Discovery {
       const target = this.#targetOf(service, watched);
       found.set(service, target);
       for (const [port, extra] of target.extra) found.set(calledName({ service, port }), extra);
+      for (const [port, extra] of target.udp ?? []) found.set(calledName({ service, port, udp: true }), extra);
     }
     return found;
   }
 
   /** Undefined if the service is not watched. */
   watched(name: string): Target | undefined {
-    const { port, service } = parseCalledName(name);
+    const { service, ...called } = parseCalledName(name);
     const watched = this.#watched.get(service);
-    return watched && atPort(this.#targetOf(service, watched), port);
+    return watched && atPort(this.#targetOf(service, watched), called);
   }
 
   /** Called with the changed service, or with undefined if policies or revocations changed. */
@@ -193,20 +201,20 @@ export class Discovery {
    * many services are watched.
    */
   target(name: string): Target | undefined {
-    const { port, service } = parseCalledName(name);
+    const { service, ...called } = parseCalledName(name);
     const watched = this.#watch(service);
     if (!watched) return undefined;
     watched.usedAt = this.#options.clock.monotonic();
-    return atPort(this.#targetOf(service, watched), port);
+    return atPort(this.#targetOf(service, watched), called);
   }
 
   /** The fast path, if everything is known and up to date; otherwise undefined: use `targetKnown`. */
   current(name: string): Target | undefined {
-    const { port, service } = parseCalledName(name);
+    const { service, ...called } = parseCalledName(name);
     const watched = this.#watched.get(service);
     if (!watched?.records.isLive || !this.isLive) return undefined;
     watched.usedAt = this.#options.clock.monotonic();
-    return atPort(this.#targetOf(service, watched), port);
+    return atPort(this.#targetOf(service, watched), called);
   }
 
   /** Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not answer soon. */
@@ -408,7 +416,8 @@ function describeTarget(records: Records, serviceKey: string): Target {
   const broken = records.isBroken(serviceKey);
   const instances = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
-  const callable = instances.filter(({ desired }) => hasPort && (desired ?? 'running') === 'running');
+  const isExact = found !== undefined && hasEveryPort(found);
+  const callable = instances.filter(({ desired }) => (hasPort || isExact) && (desired ?? 'running') === 'running');
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
     exists: found !== undefined || broken || instances.length > 0,
@@ -420,7 +429,9 @@ function describeTarget(records: Records, serviceKey: string): Target {
     traffic: found?.traffic,
     endpoints: endpointsOf(callable),
     isStarting: callable.some(({ state }) => state === 'starting'),
+    isExact,
   };
+  if (isExact) return { ...target, extra: everyPortOf(found, callable, target), udp: udpPortsOf(found, callable, target) };
   const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
     port,
     { ...target, protocol, endpoints: endpointsOf(callable, port), extra: new Map() },
@@ -428,22 +439,64 @@ function describeTarget(records: Records, serviceKey: string): Target {
   return { ...target, extra: new Map(extra) };
 }
 
-/** A port that the service does not have leads to its main one. */
-function atPort(target: Target, port: number | undefined): Target {
-  return (port === undefined ? undefined : target.extra.get(port)) ?? target;
+/** A port that the service does not have leads to its main one, or nowhere. */
+function atPort(target: Target, { port, udp }: Omit<CalledPort, 'service'>): Target {
+  if (port === undefined) return target;
+  const found = (udp ? target.udp : target.extra)?.get(port);
+  // The address of a new port can arrive before the instance that has it, so its calls wait a moment.
+  return found ?? (udp || target.isExact ? { ...target, hasPort: true, protocol: 'tcp', endpoints: [], isStarting: true } : target);
+}
+
+function udpPortsOf(service: Service, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+  const targets = (service.udp_ports ?? []).map((port): [number, Target] => {
+    const endpoints = preferredOf(callable).map((one) => ({ ...endpointOf(one, undefined), namedPort: { port, isUdp: true } }));
+    return [port, { ...target, hasPort: true, protocol: 'tcp', endpoints, extra: new Map() }];
+  });
+  return new Map(targets);
+}
+
+/** A service of a stack at each port that it declares, or at which an instance listens. */
+function everyPortOf(service: Service, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+  const main = service.ports[service.protocol];
+  const protocols = new Map([[main, service.protocol], ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const)]);
+  const byPort = new Map(declaredPortsOf(service).map((port) => [port, new Set<ServiceInstance>()]));
+  for (const one of callable) {
+    const declared = [main, ...(one.extra_ports ?? []).map(({ port }) => port)].filter((port) => port !== undefined);
+    for (const port of [...declared, ...(one.listening_ports ?? [])]) byPort.set(port, (byPort.get(port) ?? new Set()).add(one));
+  }
+  const targets = [...byPort].map(([port, [...reached]]): [number, Target] => {
+    const listens = (one: ServiceInstance): boolean => one.listening_ports?.includes(port) === true;
+    // As with Docker, a container answers before its check passes: the checks of two services may call each other.
+    const used = [preferredOf(reached), reached.filter(listens)].find((found) => found.length > 0) ?? [];
+    const endpoints = used.map((one) => {
+      const extra = extraOf(one, port);
+      return { ...endpointOf(one, extra), ...(!extra && listens(one) && { namedPort: { port, isUdp: false } }) };
+    });
+    return [port, { ...target, hasPort: true, protocol: protocols.get(port) ?? 'tcp', endpoints, extra: new Map() }];
+  });
+  return new Map(targets);
 }
 
 /** `port`: an extra one, which instances of another revision may lack. */
 function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpoint[] {
-  const extraOf = ({ extra_ports: extra = [] }: ServiceInstance): InstancePort | undefined => extra.find((one) => one.port === port);
-  const reached = port === undefined ? callable : callable.filter(extraOf);
-  const ready = reached.filter(({ state }) => state === 'ready');
-  // If the agent of a node is disconnected, its apps may still run: better than no instance.
-  const others = reached.filter((one) => isSlow(one) || (one.state === 'unhealthy' && one.reason_code === 'node_lost'));
+  const preferred = preferredOf(port === undefined ? callable : callable.filter((one) => extraOf(one, port)));
   // Until an instance has a new port, its calls reach the main one of earlier instances, as before the change.
-  const previous = port === undefined ? [] : callable.filter((one) => one.state === 'ready' && !extraOf(one));
-  return ([ready, others].find((found) => found.length > 0) ?? previous).map((one) => {
-    const extra = extraOf(one);
-    return { instanceId: one.instance_id, ip: one.ip, port: extra?.app_port ?? one.port, meshPort: (extra ?? one).mesh_port };
-  });
+  const used = preferred.length > 0 ? preferred : callable.filter(({ state }) => state === 'ready');
+  return used.map((one) => endpointOf(one, extraOf(one, port)));
+}
+
+function preferredOf(instances: readonly ServiceInstance[]): ServiceInstance[] {
+  const ready = instances.filter(({ state }) => state === 'ready');
+  // If the agent of a node is disconnected, its apps may still run: better than no instance.
+  return ready.length > 0
+    ? ready
+    : instances.filter((one) => isSlow(one) || (one.state === 'unhealthy' && one.reason_code === 'node_lost'));
+}
+
+function extraOf({ extra_ports: extra = [] }: ServiceInstance, port: number | undefined): InstancePort | undefined {
+  return extra.find((one) => one.port === port);
+}
+
+function endpointOf(one: ServiceInstance, extra: InstancePort | undefined): Endpoint {
+  return { instanceId: one.instance_id, ip: one.ip, port: extra?.app_port ?? one.port, meshPort: (extra ?? one).mesh_port };
 }

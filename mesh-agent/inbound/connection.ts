@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream';
 import type { AccessRule } from '#plan/security/access-policy.ts';
 import type { Caller } from '#plan/security/mtls-policy.ts';
 import { formatAddress } from '#mesh-agent/config/config.ts';
+import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 
 /** The caller of a connection. */
@@ -46,6 +47,8 @@ export class Connection {
   readonly since: number;
   /** Carries the app's bytes: the TCP connection, or TLS on it. */
   stream: Duplex;
+  /** The port of the app that the caller has named; undefined for the one that the mesh port belongs to. */
+  otherPort: NamedPort | undefined;
   #state = unidentified;
 
   constructor(tcp: Socket, since: number) {

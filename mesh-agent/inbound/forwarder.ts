@@ -1,11 +1,12 @@
 // Forwards an admitted connection to the app.
 // Guarantees: for http services, and grpc services that ask for it, requests are parsed and `x-photoncloud-peer` names the caller
 // (http.ts); other traffic passes unchanged. Each caller stays within its limits.
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { asPhotonError } from '#model/errors.ts';
 import { Goaway } from '#mesh-agent/http2/goaway.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { Client } from '#mesh-agent/io/clients.ts';
+import { openUdp } from '#mesh-agent/io/datagram-stream.ts';
 import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { openTcp } from '#mesh-agent/outbound/dial.ts';
@@ -30,7 +31,7 @@ export class Forwarder {
     this.#handover = handover;
   }
 
-  /** `protocol`: what the first bytes showed; undefined inside TLS. Resolves when the parser has the connection, or the splice has ended. */
+  /** `protocol`: what the first bytes showed; undefined inside TLS, and after a preamble. Resolves when the parser has the connection, or the splice has ended. */
   async forward(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const { clock, limits, metrics, service, sendsPeer } = this.#context;
     const { stream, tcp } = connection;
@@ -38,7 +39,7 @@ export class Forwarder {
     if (!client.connect(tcp)) return refuseOverLimit(this.#context, connection, 'too_many_connections');
     metrics.inboundConnections.inc({ service, transport: peer.caller.transport });
     // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
-    if (!sendsPeer() && !peer.deniedBy) return this.#spliceAsCall(connection, peer, client);
+    if (connection.otherPort !== undefined || (!sendsPeer() && !peer.deniedBy)) return this.#spliceAsCall(connection, peer, client);
     const detected = protocol ?? (await detect(clock, stream, limits.requestHeadMs));
     if (detected === 'closed' || detected === 'silent') tcp.destroy();
     else this.#http.take(stream, detected);
@@ -55,11 +56,12 @@ export class Forwarder {
   }
 
   async #splice(connection: Connection, peer: Peer, { backlog }: Client): Promise<void> {
-    const { stream, remote } = connection;
+    const { otherPort, stream, remote } = connection;
     const { clock, instance, limits, metrics, service, log } = this.#context;
-    let app: Socket;
+    const address = { ...instance().app, ...(otherPort && { port: otherPort.port }) };
+    let app: Duplex;
     try {
-      app = await openTcp(clock, instance().app, limits.appConnectMs);
+      app = await (otherPort?.isUdp ? openUdp(address) : openTcp(clock, address, limits.appConnectMs));
     } catch (thrown) {
       metrics.refusals.inc({ service, reason: 'app_unreachable' });
       log.warn({ err: asPhotonError(thrown), instance: instance().id, remote }, 'could not reach the app');
@@ -67,7 +69,8 @@ export class Forwarder {
       return;
     }
     const { idleMs, halfClosedIdleMs } = limits;
-    const options = { idleMs, halfClosedIdleMs, backlog, clock, ...(instance().protocol === 'grpc' && { goaway: new Goaway() }) };
+    const isGrpc = instance().protocol === 'grpc' && otherPort === undefined;
+    const options = { idleMs, halfClosedIdleMs, backlog, clock, ...(isGrpc && { goaway: new Goaway() }) };
     const { forth, back } = await splice(stream, app, options, (joined) => {
       connection.splice(peer, joined);
       this.#handover.noteSpliced(joined);

@@ -3,10 +3,12 @@
 // Guarantees: one port accepts TLS and plaintext; no byte reaches the app before its caller is authorized; each refusal is counted. If
 // policies or revocations change, open connections are checked again. After a renewal, HTTP connections close with their next response.
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import type { Caller } from '#plan/security/mtls-policy.ts';
 import { formatAddress, type InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
-import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
+import { type NamedPort, portInPreamble, portInServerName, preambleBytes } from '#mesh-agent/io/called-port.ts';
+import { detectInbound, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
 import type { Connection, Peer } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
@@ -159,13 +161,27 @@ export class Inbound {
     const { clock, limits } = this.#context;
     const connection = this.#connections.add(tcp);
     // Only a `tcp` app may speak first. Other callers get more time: TCP may take 3 s to repeat a lost first packet.
-    const protocol = await detect(clock, tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
+    const protocol = await detectInbound(clock, tcp, this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs);
     if (protocol === 'closed') tcp.destroy();
-    else if (protocol === 'tls') await this.#tls.handshake(connection, (peer) => this.#serve(connection, peer, undefined));
-    else await this.#acceptPlain(connection, protocol);
+    else if (protocol === 'tls') await this.#acceptTls(connection);
+    else if (protocol === 'preamble') {
+      this.#notePort(connection, portInPreamble(tcp.read(preambleBytes) as Buffer));
+      await this.#acceptPlain(connection, undefined);
+    } else await this.#acceptPlain(connection, protocol);
   }
 
-  async #acceptPlain(connection: Connection, protocol: Exclude<DetectedProtocol, 'tls' | 'closed'>): Promise<void> {
+  #acceptTls(connection: Connection): Promise<void> {
+    return this.#tls.handshake(connection, (peer) => {
+      this.#notePort(connection, portInServerName((connection.stream as TLSSocket).servername));
+      return this.#serve(connection, peer, undefined);
+    });
+  }
+
+  #notePort(connection: Connection, named: NamedPort | undefined): void {
+    if (named?.isUdp || named?.port !== this.#instance.app.port) connection.otherPort = named;
+  }
+
+  async #acceptPlain(connection: Connection, protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined): Promise<void> {
     const context = this.#context;
     const peer: Peer = { caller: { transport: 'plain' }, deniedBy: undefined };
     connection.identify(peer);
@@ -179,7 +195,11 @@ export class Inbound {
 
   async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const denial = denialOf(this.#context, peer);
-    if (denial && this.#instance.protocol === 'tcp') return denyTcp(this.#context, connection, denial);
+    const [{ everyPort, protocol: own }, { otherPort }] = [this.#instance, connection];
+    if (denial && (own === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
+    // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
+    if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))
+      return refuse(this.#context, connection, { reason: 'no_port', message: `this mesh port does not lead to port ${otherPort.port}` });
     this.#drain.noteCall();
     this.#connections.admit(connection, peer);
     return this.#forwarder.forward(connection, peer, protocol);

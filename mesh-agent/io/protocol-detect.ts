@@ -4,6 +4,7 @@
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
+import { beginsPreamble, preambleBytes } from './called-port.ts';
 
 /**
  * tls: a TLS record. h2c: the preface of plaintext HTTP/2. http1: a method name. opaque: anything else. silent: no data in time (in some
@@ -34,11 +35,24 @@ function isMethodByte(byte: number): boolean {
 
 /** Never rejects. Leaves the stream paused, with all its bytes. */
 export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol> {
+  return detectBy(classify, { clock, stream, timeoutMs });
+}
+
+/** The same on a mesh port, where the caller's sidecar may send a preamble. */
+export function detectInbound(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol | 'preamble'> {
+  const whole = (bytes: Uint8Array): 'preamble' | undefined => (bytes.length >= preambleBytes ? 'preamble' : undefined);
+  return detectBy((bytes) => (beginsPreamble(bytes) ? whole(bytes) : classify(bytes)), { clock, stream, timeoutMs });
+}
+
+function detectBy<T extends string>(
+  kindOf: (bytes: Uint8Array) => T | undefined,
+  { clock, stream, timeoutMs }: { clock: Clock; stream: Duplex; timeoutMs: number },
+): Promise<T | DetectedProtocol> {
   // A stream that ended earlier does not emit its end again.
   if (stream.readableEnded || stream.destroyed) return Promise.resolve('closed');
   return new Promise((resolve) => {
     let seen = 0;
-    const finish = (spoken: DetectedProtocol): void => {
+    const finish = (spoken: T | DetectedProtocol): void => {
       giveUp();
       stream.removeListener('readable', onReadable);
       stream.removeListener('end', onGone);
@@ -56,7 +70,7 @@ export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise
       // Put back at once, as a stream with unread bytes cannot end.
       stream.unshift(bytes);
       seen = bytes.length;
-      const spoken = classify(bytes);
+      const spoken = kindOf(bytes);
       if (spoken) finish(spoken);
     });
     const onGone = contain('connection', owner, () => finish('closed'));

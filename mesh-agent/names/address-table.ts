@@ -2,6 +2,7 @@
 // Guarantees: without the store, the saved addresses stay in effect, also after a restart; an address that was released leads to its
 // previous service only, whose name no longer resolves.
 import { calledName } from '#model/address.ts';
+import { joinedNetworksOf } from '#model/defaults.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { ServiceAddress } from '#model/generated.ts';
@@ -20,6 +21,9 @@ export interface AddressTableOptions {
 /** Services by the names that only their own stack knows: short names and aliases. */
 export type StackNames = ReadonlyMap<string, string>;
 
+/** Each takes a socket, and any stack can join a network. */
+const mostUdpPorts = 256;
+
 export const noStack: StackNames = new Map();
 
 export class AddressTable {
@@ -29,7 +33,12 @@ export class AddressTable {
   readonly #waiting = new Set<() => void>();
   #services = new Map<string, string>();
   #addresses = new Map<string, string>();
-  #stacks = new Map<string, StackNames>();
+  /** Of services, sorted by their name. */
+  #inUse: readonly ServiceAddress[] = [];
+  /** By service. */
+  #udpPorts = new Map<string, ServiceAddress[]>();
+  /** Filled on demand: a sidecar serves few of all stacks. */
+  readonly #stacks = new Map<string, StackNames>();
 
   constructor(options: AddressTableOptions) {
     this.clusterId = options.clusterId;
@@ -53,7 +62,18 @@ export class AddressTable {
 
   /** The names that only services of this stack know. */
   namesIn(stack: string | undefined): StackNames {
-    return (stack !== undefined && this.#stacks.get(stack)) || noStack;
+    if (stack === undefined) return noStack;
+    const names = this.#stacks.get(stack) ?? stackNames(stack, this.#inUse);
+    this.#stacks.set(stack, names);
+    return names;
+  }
+
+  /** The UDP ports that a service can call, by their address: those of its stack, then those of stacks on a common network. */
+  udpPortsFor(service: string): [address: string, target: string][] {
+    if (this.#udpPorts.size === 0) return [];
+    const known = new Set(this.namesIn(this.#inUse.find((one) => one.service === service)?.stack).values());
+    const found = [...known].flatMap((one) => this.#udpPorts.get(one) ?? []);
+    return found.slice(0, mostUdpPorts).map((one) => [one.address, calledName(one)]);
   }
 
   /** The service, or its extra port, that has, or had, this address. */
@@ -90,12 +110,17 @@ export class AddressTable {
     const services = new Map<string, string>();
     const addresses = new Map<string, string>();
     const inUse: ServiceAddress[] = [];
+    const udpPorts: ServiceAddress[] = [];
     for (const { kind, record } of this.#records.all()) {
       if (kind !== 'service-address') continue;
-      const { address, port, service, released_at: released } = record as ServiceAddress;
+      const { address, port, service, released_at: released, udp } = record as ServiceAddress;
       if (port === undefined && released === undefined) inUse.push(record as ServiceAddress);
       const { range } = this.#options;
       if (!range || !isInServiceRange(range, address)) continue;
+      if (udp) {
+        if (released === undefined) udpPorts.push(record as ServiceAddress);
+        continue;
+      }
       services.set(address, calledName({ service, ...(port !== undefined && { port }) }));
       const other = addresses.get(service);
       // Should a service have two, all sidecars choose the same one.
@@ -103,21 +128,29 @@ export class AddressTable {
     }
     this.#services = services;
     this.#addresses = addresses;
-    this.#stacks = stackNames(inUse);
+    this.#inUse = inUse.sort((a, b) => (a.service < b.service ? -1 : 1));
+    this.#udpPorts = Map.groupBy(udpPorts, ({ service }) => service);
+    this.#stacks.clear();
     for (const check of this.#waiting) check();
   }
 }
 
-/** A short name has precedence over an alias, and of equal aliases that of the first service in alphabetical order. */
-function stackNames(addresses: readonly ServiceAddress[]): Map<string, StackNames> {
-  const stacks = new Map<string, Map<string, string>>();
-  const sorted = addresses.toSorted((a, b) => (a.service < b.service ? -1 : 1));
-  const add = ({ service, stack = '' }: ServiceAddress, name: string): void => {
-    const names = stacks.get(stack) ?? new Map<string, string>();
-    if (!names.has(name)) stacks.set(stack, names.set(name, service));
+/**
+ * A short name has precedence over an alias, and of equal aliases that of the first service. The names of other stacks on a common network
+ * come last: they hide no service of the cluster, and no name with a dot, for which a stack would need a grant.
+ */
+function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackNames {
+  const names = new Map<string, string>();
+  const add = (services: readonly ServiceAddress[], isAllowed: (name: string) => boolean): void => {
+    const short = services.map(({ service, stack: own }) => [service.slice(`${own}-`.length), service] as const);
+    const others = services.flatMap(({ aliases = [], service }) => aliases.map((alias) => [alias, service] as const));
+    for (const [name, service] of [...short, ...others]) if (!names.has(name) && isAllowed(name)) names.set(name, service);
   };
-  const inStacks = sorted.filter(({ stack }) => stack !== undefined);
-  for (const one of inStacks) add(one, one.service.slice(`${one.stack}-`.length));
-  for (const one of inStacks) for (const alias of one.aliases ?? []) add(one, alias);
-  return stacks;
+  const own = addresses.filter((one) => one.stack === stack);
+  add(own, () => true);
+  const joined = new Set(own.flatMap(joinedNetworksOf));
+  const services = new Set(addresses.map(({ service }) => service));
+  const neighbours = addresses.filter((one) => joinedNetworksOf(one).some((network) => joined.has(network)));
+  add(neighbours, (name) => !name.includes('.') && !services.has(name));
+  return names;
 }

@@ -2,6 +2,7 @@
 // Guarantees: containers are known by the subnet of their bridge, processes by the virtual address that the packet filter gives to their
 // connections. An address that fits two services belongs to neither.
 import { isIPv4, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { numberOfAddress } from '#model/address.ts';
 import type { AddressTable } from './address-table.ts';
 import type { NamesOfCaller } from './dns-server.ts';
@@ -15,9 +16,11 @@ export interface Caller {
   /** See `Client`. */
   hasOwnServers?: boolean;
   /** Whether the service may open another connection; if so, counts it. */
-  admits(socket: Socket): boolean;
+  admits(socket: Duplex): boolean;
   /** Serves a connection to another service. */
   call(socket: Socket, target: string): Promise<void>;
+  /** The same for the datagrams of a UDP client. */
+  carry(stream: Duplex, target: string): Promise<void>;
 }
 
 export class Callers {

@@ -16,9 +16,11 @@ import { answerLocally, type Local } from './zone.ts';
 export interface Client {
   /** Name of the calling service; empty for the machine itself. */
   caller: string;
+  /** Its address, if it is a container on a bridge. */
+  container?: string;
   addresses: AddressTable;
   names: NamesOfCaller;
-  /** The caller has DNS servers of its own. It asks them itself after a refusal, so the sidecar connects to no address that it chose. */
+  /** The caller is internal, or has DNS servers of its own. It asks these itself, so the sidecar connects to no address that it chose. */
   hasOwnServers?: boolean;
 }
 
@@ -104,12 +106,13 @@ export class DnsServer {
     }
   }
 
-  async #answerLocally(query: Query, { addresses, caller, names }: Client): Promise<Local | undefined> {
-    const local = answerLocally(query, addresses, names.current());
+  async #answerLocally(query: Query, { addresses, caller, container, names }: Client): Promise<Local | undefined> {
+    const asker = container === undefined ? undefined : { service: caller, address: container };
+    const local = answerLocally(query, addresses, names.current(), asker);
     if (local?.result !== 'unknown') return local;
     // The sidecar has just started, without saved addresses.
     await this.#budget.during(caller, 'forwarded', () => names.loaded(loadedMs));
-    return answerLocally(query, addresses, names.current());
+    return answerLocally(query, addresses, names.current(), asker);
   }
 
   async #forward(query: Query, { caller }: Client, isLong: boolean): Promise<Buffer | undefined> {

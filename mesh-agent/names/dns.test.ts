@@ -73,6 +73,24 @@ test('within a stack, short names and aliases lead to its own services, and othe
   await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'queue')) === 'NOERROR A 127.211.0.33');
 });
 
+test('a container of a stack gets its own address for its name, and that of the service for the name in the mesh', async () => {
+  await mesh.address('127.211.0.34', 'shop-web', { stack: 'shop', networks: ['proxy'] });
+  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'web.mesh')) === 'NOERROR A 127.211.0.34');
+  for (const name of ['web', 'shop-web']) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${inShop}`, name);
+});
+
+test('a stack on a common network adds its short names and aliases, but hides no other name', async () => {
+  await mesh.address('127.211.0.41', 'blog-ghost', { stack: 'blog' });
+  await mesh.address('127.211.0.40', 'edge-caddy', {
+    stack: 'edge',
+    networks: ['proxy'],
+    aliases: ['gate', 'postgres', 'queue', 'a.example'],
+  });
+  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'caddy')) === 'NOERROR A 127.211.0.40');
+  const expected = { gate: '127.211.0.40', postgres: '127.211.0.30', queue: '127.211.0.33', 'a.example': '192.0.2.1', ghost: '192.0.2.1' };
+  for (const [name, found] of Object.entries(expected)) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${found}`, name);
+});
+
 test('other types of a name have no answers', async () => {
   for (const type of ['AAAA', 'TXT', 'MX'] as const) assert.equal(await ask('db', type), 'NOERROR', type);
 });

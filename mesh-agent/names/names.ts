@@ -23,6 +23,7 @@ import { type Caller, Callers } from './callers.ts';
 import { type Client, DnsServer } from './dns-server.ts';
 import { HostResolvers } from './host-resolvers.ts';
 import { RefusalLog } from './refusal-log.ts';
+import { UdpFlows } from './udp-flows.ts';
 
 export interface NamesConfig {
   port: number;
@@ -72,7 +73,7 @@ export class Names {
   readonly #callers = new Callers();
   readonly #listeners = new Map<string, Listener>();
   readonly #problems = new Map<string, PhotonError>();
-  /** The sockets of single callers for DNS queries, by protocol and address. Undefined: it could not be opened. */
+  /** The sockets of single callers for DNS queries, and those of UDP ports, by protocol and address. Undefined: it could not be opened. */
   readonly #queues = new Map<string, Promise<Listener | undefined>>();
   #followed: readonly Caller[] = [];
   #subscriptions: { cancel(): void }[] = [];
@@ -116,6 +117,8 @@ export class Names {
     const desired = new Map<string, () => Promise<Listener | undefined>>();
     for (const host of [...gateways, ...virtual]) desired.set(`udp ${host}`, () => this.#receive({ host, port }));
     for (const host of [...gateways, ...virtual.map(dnsQueueOf)]) desired.set(`tcp ${host}`, () => this.#listen({ host, port }));
+    for (const [host, target] of this.#followed.flatMap(({ addresses, service }) => addresses.udpPortsFor(service)))
+      desired.set(`udp ${host}`, () => this.#relay({ host, port }, target));
     for (const [where, queue] of this.#queues) {
       if (desired.has(where)) continue;
       this.#queues.delete(where);
@@ -128,7 +131,7 @@ export class Names {
   #openQueue(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
     return open().catch((err: unknown) => {
       this.#queues.delete(where);
-      this.#ports.log.warn({ err, listener: where }, 'could not open a socket for the DNS queries of a service; it shares one with others');
+      this.#ports.log.warn({ err, listener: where }, 'could not open a socket for a UDP port, or for the DNS queries of a service');
       return undefined;
     });
   }
@@ -219,6 +222,26 @@ export class Names {
     };
   }
 
+  /** The same for the virtual address of a UDP port. Only a socket of its own shows to which address a datagram was sent. */
+  async #relay(address: { host: string; port: number }, target: string): Promise<Listener | undefined> {
+    const socket = createSocket({ type: 'udp4', reusePort: true });
+    const flows = new UdpFlows(socket, target, this.#ports.clock);
+    const onMessage = (datagram: Buffer, from: { address: string; port: number }): void => {
+      const caller = this.#callers.at(from.address);
+      if (caller) flows.pass(datagram, caller, from);
+      else this.#noteRefusal(from.address, '', this.#unknownCaller(from.address));
+    };
+    socket.on('message', contain('connection', undefined, onMessage));
+    if (!(await listenForDatagrams(socket, address))) return undefined;
+    return {
+      leave: () => {
+        flows.close();
+        socket.close();
+        return Promise.resolve();
+      },
+    };
+  }
+
   async #answer(socket: DatagramSocket, { packet, client, from }: Asked): Promise<void> {
     const answer = await this.#dns.answer(packet, client, false);
     // A client that does not read its answers must not fill the memory.
@@ -228,8 +251,10 @@ export class Names {
   /** The sender of a DNS query. The machine's own processes may ask too. */
   #clientAt(address: string): Client | undefined {
     const caller = this.#callers.at(address);
-    if (caller)
-      return { caller: caller.service, addresses: caller.addresses, names: caller.names, hasOwnServers: caller.hasOwnServers === true };
+    if (caller) {
+      const { addresses, hasOwnServers = false, names, service } = caller;
+      return { caller: service, ...(!isInServiceRange(this.range, address) && { container: address }), addresses, names, hasOwnServers };
+    }
     const [addresses] = this.#callers.tables();
     if (!addresses || !this.#isOwnMachine(address)) return undefined;
     const names = { current: () => noStack, loaded: (ms: number) => addresses.waitFor(() => addresses.isKnown, ms) };

@@ -17,11 +17,20 @@ export interface Local {
   answer: Buffer;
 }
 
+/** The container that asks. */
+export interface Asker {
+  service: string;
+  address: string;
+}
+
 /** Undefined for a name that is not of the cluster. `own`: names of the caller's stack; undefined if they are not loaded yet. */
-export function answerLocally(query: Query, table: Known, own: StackNames | undefined): Local | undefined {
+export function answerLocally(query: Query, table: Known, own: StackNames | undefined, asker?: Asker): Local | undefined {
   const isMesh = /\.mesh\.?$/i.test(query.name);
   const service = serviceOfHost(query.name, { clusterId: table.clusterId, own: own ?? noStack });
   if (service === undefined && !isMesh) return undefined;
+  // As with Docker, a container of a stack can listen at its own name, and reach itself there before it is ready.
+  if (asker && service === asker.service && own && own !== noStack && !isMesh)
+    return { result: 'service', answer: found(query, asker.address) };
   const address = service === undefined || !own ? undefined : table.addressOf(service);
   if (address !== undefined) return { result: 'service', answer: found(query, address) };
   if (service !== undefined && !(own && table.isKnown)) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };

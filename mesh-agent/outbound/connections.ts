@@ -102,6 +102,8 @@ export class Connections {
       dialled = await dial({
         address: route.address,
         transport: route.transport,
+        namedPort: route.namedPort,
+        hasPreamble: route.hasPreamble,
         service: parseCalledName(target).service,
         clusterId,
         identity,

@@ -9,12 +9,17 @@ import { type PeerVerdict, presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import type { Transport } from '#plan/security/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
+import { type NamedPort, preambleOf, serverNameOf } from '#mesh-agent/io/called-port.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import { noteCarrier } from '#mesh-agent/io/splice.ts';
 
 export interface DialOptions {
   address: Address;
   transport: Transport;
+  /** The port of the app, if the mesh port leads to several. */
+  namedPort?: NamedPort | undefined;
+  /** Whether a connection in plaintext begins with a preamble. */
+  hasPreamble?: boolean;
   /** The called service, which the server must prove to be. */
   service: string;
   clusterId: string;
@@ -40,6 +45,7 @@ export async function dial(options: DialOptions): Promise<Dialled> {
     throw new CallFailure('no_identity', `calls to ${options.service} need a certificate, and this service has no valid one`);
   }
   const tcp = await openTcp(options.clock, options.address, options.connectMs);
+  if (transport === 'plain' && options.hasPreamble) tcp.write(preambleOf(options.namedPort));
   if (transport === 'plain' || !identity) return { stream: tcp, fingerprintSha256: undefined };
   try {
     return await secure(tcp, identity, options);
@@ -88,6 +94,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
       minVersion: 'TLSv1.3',
+      ...(options.namedPort !== undefined && { servername: serverNameOf(options.namedPort) }),
     });
     // Node reads the whole chain to check host names, which leaks native memory (see presentedLeaf): return the leaf only.
     tls.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(tls) as DetailedPeerCertificate;

@@ -110,6 +110,16 @@ export class Outbound {
     }
   }
 
+  /** Serves a stream that is never parsed, from a caller that was already checked. */
+  async carry(stream: Duplex, service: string): Promise<void> {
+    try {
+      await this.#pass(stream, service);
+    } catch (thrown) {
+      resetStream(stream);
+      thrownFailure(thrown);
+    }
+  }
+
   /** `opaque` for a service of protocol `tcp`, where the server may speak first. */
   async #spokenTo(service: string, socket: Socket): Promise<DetectedProtocol> {
     const { calls, clock, limits } = this.#options;

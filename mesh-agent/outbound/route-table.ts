@@ -4,6 +4,7 @@ import { parseCalledName } from '#model/address.ts';
 import type { Environment } from '#model/generated.ts';
 import { type Dial, dialOf, type ModeSettings, type Resolution, resolvePolicy, type Transport } from '#plan/security/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
+import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import type { Discovery, Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
 
 /** An endpoint, and how to connect to it. */
@@ -13,6 +14,10 @@ export interface Route {
   instanceId: string;
   address: Address;
   transport: Transport;
+  /** The port of the app, if the mesh port leads to several. */
+  namedPort: NamedPort | undefined;
+  /** Whether a connection in plaintext begins with a preamble: to name the port, or because the app may speak first. */
+  hasPreamble: boolean;
   /** On the caller's own node. */
   isLocal: boolean;
 }
@@ -69,7 +74,7 @@ export class Routing {
     for (const endpoint of target.endpoints) {
       const dial = dialOf(resolution, { meshMode: target.meshMode, hasMeshPort: endpoint.meshPort !== undefined });
       if ('refused' in dial) refused ??= dial.refused;
-      else routes.push(routeTo(endpoint, dial, ownHosts));
+      else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
     return { target, routes, refused: routes.length === 0 ? refused : undefined };
   }
@@ -93,13 +98,20 @@ export function keyOfEndpoint({ instanceId, ip, port, meshPort }: Endpoint): str
   return `${instanceId}@${ip}:${meshPort ?? port}`;
 }
 
-function routeTo(endpoint: Endpoint, { transport, at }: Exclude<Dial, { refused: string }>, ownHosts: ReadonlySet<string>): Route {
+function routeTo(
+  { protocol }: Target,
+  endpoint: Endpoint,
+  { transport, at }: Exclude<Dial, { refused: string }>,
+  ownHosts: ReadonlySet<string>,
+): Route {
   const port = at === 'mesh' ? (endpoint.meshPort ?? endpoint.port) : endpoint.port;
   return {
     key: keyOfEndpoint(endpoint),
     instanceId: endpoint.instanceId,
     address: { host: endpoint.ip, port },
     transport,
+    namedPort: endpoint.namedPort,
+    hasPreamble: at === 'mesh' && (protocol === 'tcp' || endpoint.namedPort !== undefined),
     isLocal: ownHosts.has(endpoint.ip),
   };
 }

@@ -117,22 +117,32 @@ export class Calls {
     return found?.exists && found.hasPort ? found : this.#waitForTarget(target);
   }
 
-  /** The name of the called port: ports that the service does not have lead to its main one. Throws like `find`. */
+  /** The name of the called port: outside of stacks, ports that the service does not have lead to its main one. Throws like `find`. */
   nameOf({ port, service }: CalledPort): string | Promise<string> {
     if (port === undefined) return service;
-    const nameIn = ({ extra }: Target): string => (extra.has(port) ? calledName({ service, port }) : service);
-    const found = this.find(service);
-    return found instanceof Promise ? found.then(nameIn) : nameIn(found);
+    const name = calledName({ service, port });
+    const nameIn = ({ extra, isExact }: Target): string => {
+      if (extra.has(port)) return name;
+      if (isExact) throw new CallFailure('no_port', `no instance of ${service} listens at port ${port}`);
+      return service;
+    };
+    const found = this.#options.discovery.current(service);
+    return found?.exists ? nameIn(found) : this.#waitForService(service).then(nameIn);
   }
 
   async #waitForTarget(target: string): Promise<Target> {
+    const found = await this.#waitForService(target);
+    if (found.hasPort) return found;
+    const next = found.isExact ? 'name the port in the call' : 'set its protocol and ports';
+    throw new CallFailure('no_port', `the service ${target} has no port, so it can't be called; ${next}`);
+  }
+
+  async #waitForService(target: string): Promise<Target> {
     const { discovery, limits } = this.#options;
     const found = await discovery.targetKnown(target, limits.discoveryMs);
     if (!found) throw new CallFailure('overloaded', 'this sidecar already watches too many services');
     if (!discovery.isKnown || !found.known) throw new CallFailure('discovery_unavailable', `${target} is not loaded from the store yet`);
     if (!found.exists) throw new CallFailure('unknown_service', `the service ${target} does not exist in this cluster`);
-    if (!found.hasPort)
-      throw new CallFailure('no_port', `the service ${target} has no port, so it can't be called; set its protocol and ports`);
     return found;
   }
 

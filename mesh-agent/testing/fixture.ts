@@ -47,7 +47,15 @@ export interface ServiceFile {
   control?: number;
   controlHost?: string;
   allow?: string[];
-  instances?: { id: string; app: number; mesh: number; draining?: boolean; drainUntil?: number; extra?: ExtraPort[] }[];
+  instances?: {
+    id: string;
+    app: number;
+    mesh: number;
+    draining?: boolean;
+    drainUntil?: number;
+    everyPort?: boolean;
+    extra?: ExtraPort[];
+  }[];
   /** `called`: an extra port of the service. */
   upstreams?: { service: string; port: number; called?: number }[];
   mode?: MeshMode;
@@ -279,9 +287,10 @@ export class Mesh {
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
       ...instances.map(
-        ({ id, app, mesh, draining = false, drainUntil, extra = [] }) =>
+        ({ id, app, mesh, draining = false, drainUntil, everyPort, extra = [] }) =>
           `[[instance]]\nid = "${id}"\napp_addr = "127.0.0.1:${app}"\nmesh_bind_addr = "127.0.0.1:${mesh}"\ndraining = ${draining}` +
           (drainUntil === undefined ? '' : `\ndrain_until = "${new Date(drainUntil).toISOString()}"`) +
+          (everyPort ? '\nevery_port = true' : '') +
           extra.map(extraPortToml).join(''),
       ),
       ...upstreams.map(

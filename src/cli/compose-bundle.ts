@@ -8,7 +8,7 @@ import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/errors.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { RegistryClient } from '#registry/client.ts';
-import { exposedPortsIn, volumesIn } from '#registry/protocol.ts';
+import { volumesIn } from '#registry/protocol.ts';
 import type { Environment } from './options.ts';
 
 /** The options that name compose files, as Docker Compose has them. */
@@ -77,17 +77,14 @@ export async function collectBundle(
 ): Promise<ComposeBundle> {
   const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
-  const { allImages, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  const { bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
   const registries = new RegistryClient();
   const answers = await Promise.all(
-    allImages.map(async (image) => {
+    images.map(async (image) => {
       const text = (await localConfiguration(image, env)) ?? registries.configurationOf(image);
       return [image, await Promise.resolve(text).catch(({ message }: Error) => ({ error: message }))] as const;
     }),
   );
-  const declared = <T>(names: readonly string[], read: (text: string) => T): Record<string, T | { error: string }> =>
-    Object.fromEntries(
-      answers.filter(([image]) => names.includes(image)).map(([image, text]) => [image, typeof text === 'string' ? read(text) : text]),
-    );
-  return { ...bundle, image_ports: declared(images, exposedPortsIn), image_volumes: declared(allImages, volumesIn) };
+  const declared = answers.map(([image, text]) => [image, typeof text === 'string' ? volumesIn(text) : text] as const);
+  return { ...bundle, image_volumes: Object.fromEntries(declared) };
 }

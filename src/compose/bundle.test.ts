@@ -42,17 +42,14 @@ test('a bundle has the files and variables that the conversion uses, and nothing
       .sort(),
   );
   assert.doesNotMatch(JSON.stringify(bundle), /secret of/);
-  assert.deepEqual(images, ['db:1']);
+  assert.deepEqual(images.toSorted(), ['db:1', 'web:2']);
 });
 
 test('a bundle that went through JSON is converted without a disk', () => {
   const bundle = JSON.parse(JSON.stringify(pack().bundle)) as ComposeBundle;
   checkBundle(bundle);
   const { findings, services } = convertCompose({ ...inputOf(bundle), stack: 'shop' });
-  assert.deepEqual(
-    findings.map(({ what }) => what),
-    ['db'],
-  );
+  assert.deepEqual(findings, []);
   assert.deepEqual(services.find(({ name }) => name === 'shop-web')?.run, {
     image: 'web:2',
     restart_policy: 'on-failure',
@@ -71,7 +68,7 @@ test('a value that is no bundle is refused with the invalid field', () => {
     profiles: 'debug',
     variables: { A: 1 },
     files: { '/a': { kind: 'file', text: 'x'.repeat(262_145) } },
-    image_ports: { db: ['80'] },
+    image_volumes: { db: [80] },
   }))
     assert.throws(() => checkBundle({ ...bundle, [field]: value }), { message: `$.${field} of the bundle is invalid` });
   const { home: _home, ...homeless } = bundle;

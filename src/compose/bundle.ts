@@ -25,9 +25,7 @@ export interface ComposeBundle {
   variables: Record<string, string>;
   /** By absolute path. A path without an entry does not exist. */
   files: Record<string, Pick<FoundFile, 'kind' | 'text' | 'restricted'> & { executable?: boolean }>;
-  /** The ports that images declare, or why they could not be read. Needed only if no file names a port of the service. */
-  image_ports: Record<string, number[] | { error: string }>;
-  /** The same for the paths that images declare as volumes. */
+  /** The paths that images declare as volumes, or why they could not be read. */
   image_volumes?: Record<string, string[] | { error: string }>;
 }
 
@@ -50,13 +48,13 @@ function resolvePath(directory: string, path: string, home: () => string): strin
   return `/${parts.join('/')}`;
 }
 
-/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_ports`. */
+/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_volumes`. */
 export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
   machine: ComposeMachine,
   stack: string | undefined,
-): { bundle: ComposeBundle; images: string[]; allImages: string[] } {
-  const bundle: ComposeBundle = { ...request, variables: {}, files: {}, image_ports: {} };
+): { bundle: ComposeBundle; images: string[] } {
+  const bundle: ComposeBundle = { ...request, variables: {}, files: {} };
   const variables = new Map<string, string>();
   const get = (name: string): string | undefined => {
     const value = machine.variables.get(name);
@@ -83,7 +81,7 @@ export function packBundle(
     ...(stack !== undefined && { stack }),
   });
   bundle.variables = Object.fromEntries(variables);
-  return { bundle, allImages: imagesOf(conversion), images: isRefused(conversion) ? [] : [...new Set(conversion.unknownPorts)] };
+  return { bundle, images: imagesOf(conversion) };
 }
 
 /** The images of all services, each once. */
@@ -96,7 +94,7 @@ export function isRefused({ findings }: Conversion): boolean {
   return findings.some(({ effect }) => effect === 'refused');
 }
 
-/** The input of `convertCompose`, without the ports of images. */
+/** The input of `convertCompose`, without the volumes of images. */
 export function inputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
   const homeOf = (): string => {
     if (home !== undefined) return home;
@@ -113,14 +111,12 @@ export function inputOf({ directory, env_files: envFiles, files, home, names, pr
     profiles,
     variables: new Map(Object.entries(variables)),
     files: { read, resolve: (from, path) => resolvePath(from, path, homeOf) },
-    exposed: new Map(),
   };
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
 const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/');
-const isPort = (value: unknown): boolean => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536;
 const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) => isObject(value) && Object.values(value).every(isValid);
 
 function isFile(value: unknown): boolean {
@@ -136,10 +132,6 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   profiles: [isTexts, 'a list of names'],
   variables: [isMapOf(isText), 'texts by name'],
   files: [isMapOf(isFile), '{kind, text, executable} by path, each with at most 256 KiB'],
-  image_ports: [
-    isMapOf((one) => (Array.isArray(one) ? one.every(isPort) : isObject(one) && isText(one['error']))),
-    'a list of ports, or {error}, by image',
-  ],
   image_volumes: [
     (value = {}) => isMapOf((one) => isTexts(one) || (isObject(one) && isText(one['error'])))(value),
     'a list of paths, or {error}, by image',

@@ -28,7 +28,6 @@ function convert(files: Readonly<Record<string, string>>, options: Partial<Compo
     variables: new Map([['HOME_TOWN', 'Bonn']]),
     profiles: [],
     files: { resolve, read },
-    exposed: new Map(),
     ...options,
   });
   return { ...converted, lines: converted.findings.map(describeFinding) };
@@ -65,7 +64,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['environment: [A=b=c, HOME_TOWN, NONE]', { env: { A: 'b=c', HOME_TOWN: 'Bonn' } }],
   ['env_file: a.env\nenvironment: [B=3]', { env: { A: '1', B: '3' } }],
   ['env_file: [{ path: none.env, required: false }, a.env]\nenvironment: [A]', { env: { B: '2' } }],
-  ['environment: [PORT=4000]', { env: { PORT: '4000' } }, { extra_ports: [{ port: 4000, protocol: 'tcp' }] }],
+  ['environment: [PORT=4000]', { env: { PORT: '4000' } }],
   ['user: "1000:1000"\nworking_dir: /srv\ngroup_add: [video, 44]', { user: '1000:1000', working_dir: '/srv', group_add: ['video', '44'] }],
   ['init: true\nread_only: "true"', { init: true, sandbox: { read_only_root: true } }],
   ['stop_signal: SIGINT\nstop_grace_period: 1m30s', { stop_signal: 'SIGINT', stop_timeout_s: 90 }],
@@ -330,14 +329,7 @@ test('a command is split into words as by Docker Compose', () => {
     assert.deepEqual(splitWords(text ?? ''), { words, isOpen: false }, text);
 });
 
-/** The ports of the services by name. */
-function portsIn(yaml: string, exposed: Record<string, number[]> = {}): Record<string, unknown> {
-  const { lines, services } = convert({ 'compose.yaml': yaml }, { exposed: new Map(Object.entries(exposed)) });
-  assert.ok(services.length > 0, lines.join('\n'));
-  return Object.fromEntries(services.map(({ name, ports }) => [name, ports.tcp]));
-}
-
-test('each port that is published, exposed or called becomes a port of the service', () => {
+test('each port that is published or exposed becomes a port of the service, and none is guessed', () => {
   const { lines, services } = convert({
     'compose.yaml': `
 services:
@@ -345,12 +337,9 @@ services:
   click: { image: click, healthcheck: { test: 'curl http://localhost:9363/' } }
 `,
   });
-  assert.deepEqual(lines, []);
+  assert.match(lines.join('\n'), /^compose.yaml:4: click: no port is known[^\n]*$/);
   const ports = services.map(({ extra_ports: extra = [], ports: { tcp } }) => [tcp, ...extra.map(({ port }) => port)]);
-  assert.deepEqual(ports, [
-    [9000, 9443],
-    [9000, 8123],
-  ]);
+  assert.deepEqual(ports, [[9000, 9443], [undefined]]);
 });
 
 test('x-photoncloud adds ports and their protocols to those of the other keys', () => {
@@ -366,25 +355,19 @@ test('x-photoncloud names services of the stack as the file does', () => {
   assert.deepEqual(services[0]?.upstreams, [{ service: 'shop-my-db' }]);
 });
 
-test('the port of a service comes from its callers, its own check, or its image', () => {
-  const yaml = `
-services:
-  web:
-    image: web
-    ports: ['80:8080']
-    environment: { API: 'http://my_api:3000/v1', DB_HOST: db, DB_PORT: 5433, IMAGE: 'redis:7', URL: 'amqp://mail:25@queue:5672' }
-  my_api: { image: api, healthcheck: { test: 'curl localhost:1234/health' } }
-  db: { image: postgres }
-  search: { image: search, healthcheck: { test: 'curl http://127.0.0.1:9200/' } }
-  cache: { image: cache, command: cache --fast }
-  mail: { image: mail }
-  worker: { image: web, command: work }
-  cron: { image: cron, entrypoint: cron }
-`;
-  const exposed = { web: [8080], cache: [6379], cron: [80], postgres: [5432] };
-  const found = portsIn(yaml, exposed);
-  const none = undefined;
-  assert.deepEqual(found, { web: 8080, 'my-api': 3000, db: 5433, search: 9200, cache: 6379, mail: none, worker: none, cron: none });
+test('in a stack, the UDP ports of ports and expose are reached from other machines', () => {
+  const yaml = 'services: { dns: { image: dns, expose: ["67-68/udp", 80], ports: ["80:80", "5353:53/udp"] } }';
+  assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).services[0]?.udp_ports, [67, 68, 53]);
+});
+
+test('in a stack, a service without ports gets its policies, and no note', () => {
+  const yaml = 'services:\n  web: { image: web }\n  db: { image: db }\n';
+  const { lines, policies } = convert({ 'compose.yaml': yaml }, { stack: 'shop', environment: 'prod' });
+  assert.deepEqual(lines, []);
+  assert.deepEqual(
+    policies.map(({ policy_id: id }) => id),
+    ['shop-web-to-shop-db', 'shop-db-to-shop-web'],
+  );
 });
 
 test('restart and deploy.restart_policy decide what is restarted; without them, an app that fails', () => {
@@ -530,7 +513,7 @@ volumes: { data: }
     services.map(({ after, after_started: started, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after ?? started]),
     [
       ['shop', 'shop-web', undefined, 80, ['shop-my-db']],
-      ['shop', 'shop-api', ['api-1.shop'], 3000, ['shop-setup']],
+      ['shop', 'shop-api', ['api-1.shop'], undefined, ['shop-setup']],
       ['shop', 'shop-my-db', ['main', 'db.internal', 'postgres'], 1, undefined],
       ['shop', 'shop-setup', undefined, undefined, undefined],
     ],

@@ -2,20 +2,21 @@
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { dataVolumes } from '#model/defaults.ts';
-import { shortened } from '#model/unit-names.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
+import { allowing, isCalled } from '#plan/stacks/policies.ts';
 import { checkModel } from './check.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
 import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
-import { fieldsOf, isOn, itemsOf, type Part, textOf, withFields } from './file/part.ts';
+import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { withImpliedVolumes } from './implied-volumes.ts';
 import { boundDirectoryOf } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
-import { textsOf, withPorts } from './ports.ts';
+import { networkFieldsOf } from './networks.ts';
+import { withPorts, withUdpPorts } from './ports.ts';
 import type { Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
 
@@ -30,8 +31,6 @@ export interface ComposeInput {
   variables: Variables;
   profiles: readonly string[];
   files: Files;
-  /** Ports that images declare, by image. */
-  exposed: ReadonlyMap<string, readonly number[]>;
   /** Paths that images declare as volumes, by image. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
@@ -46,8 +45,6 @@ export interface Conversion {
   /** Names of the stack's services that the files have, but whose profiles are not enabled. */
   inactive: readonly string[];
   findings: Finding[];
-  /** Images of services without a known port: what they declare may help. */
-  unknownPorts: string[];
 }
 
 interface Draft {
@@ -61,19 +58,12 @@ export function convertCompose(input: ComposeInput): Conversion {
   const { findings: found, report } = collectFindings();
   const project = loadProject(input, report);
   const drafts = project ? draftsOf(project, input, report) : [];
-  const unknownPorts: string[] = [];
-  const texts = drafts.map(({ record }) => textsOf(record));
-  const services = drafts.map((draft, at) => {
+  const services = drafts.map((draft) => {
     const { scope } = draft;
-    const others = drafts.filter((other) => other !== draft).map(({ record }) => record);
     const isJob = draft.record.kind === 'job';
-    const exposed = runsLikeImage(draft, others) ? input.exposed.get(imageOf(draft.record)) : undefined;
-    const facts = { record: draft.record, texts: texts.toSpliced(at, 1).flat(), exposed: exposed ?? [] };
-    const record = isJob ? draft.record : withPorts(facts, scope);
-    if (!isJob && Object.keys(record.ports).length === 0) {
-      if (runsLikeImage(draft, others)) unknownPorts.push(imageOf(record));
-      report('note', scope.at, scope.service, 'no port is known, so nothing can call it; if it has one, add it as expose');
-    }
+    const record = isJob ? draft.record : withUdpPorts(withPorts(draft.record, scope), scope);
+    if (!isJob && input.stack === undefined && !isCalled(record))
+      report('note', scope.at, scope.service, 'no port is known, so nothing can call it; add it as expose, or convert with --stack');
     const isRefused = found.some(({ effect, what }) => effect === 'refused' && what.startsWith(`${scope.service}: `));
     if (!isRefused) checkRecord({ ...draft, record });
     return record;
@@ -81,19 +71,9 @@ export function convertCompose(input: ComposeInput): Conversion {
   const findings = sortFindings(found);
   const isRefused = findings.some(({ effect }) => effect === 'refused');
   const inactive = project?.inactive ?? [];
-  if (isRefused) return { services: [], policies: [], inactive, findings, unknownPorts };
+  if (isRefused) return { services: [], policies: [], inactive, findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { services, policies, inactive, findings, unknownPorts };
-}
-
-function imageOf({ run }: Service): string {
-  return run?.image ?? '';
-}
-
-/** A worker often has the image of a server, with another command, and does not listen at its ports. */
-function runsLikeImage({ record, scope }: Draft, others: readonly Service[]): boolean {
-  if (scope.keys.has('entrypoint')) return false;
-  return !scope.keys.has('command') || !others.some((other) => imageOf(other) === imageOf(record));
+  return { services, policies, inactive, findings };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {
@@ -151,7 +131,7 @@ function reportTopLevel(model: Part, report: Report): void {
     for (const [name, part] of fieldsOf(fieldsOf(model).get(section)))
       for (const [key, option] of fieldsOf(part)) {
         const isUsual =
-          ['name', 'external', 'enable_ipv6'].includes(key) ||
+          ['name', 'external', 'enable_ipv6', 'internal'].includes(key) ||
           (key === 'driver_opts' && boundDirectoryOf(part) !== undefined) ||
           (key === 'driver' && ['local', 'bridge', 'default'].includes(textOf(option)));
         if (!isUsual && !key.startsWith('x-')) report('ignored', option, `${section}.${name}.${key}`, reason);
@@ -169,7 +149,7 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
     };
     const pieces = piecesOf(scope);
     const origins = new Map(pieces.flatMap(([from, piece]) => fieldsIn(piece).map((field) => [field, from] as const)));
-    const record = join([{ run: hasIpv6(scope) ? { ipv6: true } : {} }, ...pieces.map(([, piece]) => piece)]);
+    const record = join([networkFieldsOf(scope), ...pieces.map(([, piece]) => piece)]);
     return { scope, origins, record };
   });
   return drafts.map((draft) => {
@@ -177,11 +157,6 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
     const whole = { ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) };
     return { ...draft, record: finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope) };
   });
-}
-
-function hasIpv6({ keys, project }: Scope): boolean {
-  const networks = fieldsOf(fieldsOf(project.model).get('networks'));
-  return networksOf(keys).some((name) => isOn(fieldsOf(networks.get(name)).get('enable_ipv6')));
 }
 
 /** `replicas`, `run.env`. */
@@ -225,16 +200,7 @@ function policiesOf(drafts: readonly Draft[], services: readonly Service[], envi
   const networks = drafts.map(({ scope }) => networksOf(scope.keys));
   return services.flatMap((source, at) =>
     services.flatMap((target, to) =>
-      at === to || Object.keys(target.ports).length === 0 || !networks[at]?.some((name) => networks[to]?.includes(name))
-        ? []
-        : {
-            policy_id: shortened(`${source.name}-to-${target.name}`, 63),
-            environment,
-            source_service: source.name,
-            target_service: target.name,
-            access: 'allow' as const,
-            ...(source.stack !== undefined && { stack: source.stack }),
-          },
+      at !== to && networks[at]?.some((name) => networks[to]?.includes(name)) ? allowing(source, target, environment) : [],
     ),
   );
 }

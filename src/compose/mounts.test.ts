@@ -7,7 +7,7 @@ import { describeFinding } from './file/findings.ts';
 
 /** The run spec of each service, and the findings about mounts. */
 function convert(text: string, files: ComposeBundle['files'] = {}, declared: Record<string, string[]> = {}) {
-  const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {}, image_ports: {} };
+  const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {} };
   const input = inputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
   const { findings, services } = convertCompose({ ...input, imageVolumes: new Map(Object.entries(declared)) });
   const runs: Record<string, Run | undefined> = Object.fromEntries(services.map(({ name, run }) => [name, run]));

@@ -1,7 +1,7 @@
-// The ports at which other services and people reach a service. Compose files need not name them, so everything that mentions one is used.
+// The ports that a compose file declares for a service. In a stack, its name also leads to all others.
+import { hasEveryPort } from '#model/defaults.ts';
 import type { ExtraPort, Service } from '#model/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
-import { aliasesOf } from './names.ts';
 import type { Scope } from './scope.ts';
 
 export interface PublishedPort {
@@ -50,51 +50,13 @@ function rangeOf(text: string): number[] {
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
 }
 
-/** Ports that texts name after a host: `db:5432`. */
-export function portsAfter(hosts: readonly string[], texts: readonly string[]): number[] {
-  return texts.flatMap((text) =>
-    [...text.matchAll(/(?<![\w.-])([\w.-]+):(\d{2,5})(?![\w@.-])/g)].flatMap(([, host = '', port]) =>
-      hosts.includes(host.toLowerCase()) && Number(port) <= 65_535 ? [Number(port)] : [],
-    ),
-  );
-}
-
-/** Texts of a service that may name others. `DB_HOST` and `DB_PORT` are read together. */
-export function textsOf({ health, run = {} }: Pick<Service, 'health' | 'run'>): string[] {
-  const env = new Map(Object.entries(run.env ?? {}));
-  const pairs = [...env].flatMap(([name, host]) => {
-    const port = /HOST(NAME)?$/.test(name) ? env.get(name.replace(/HOST(NAME)?$/, 'PORT')) : undefined;
-    return port === undefined ? [] : [`${host}:${port}`];
-  });
-  const files = (run.files ?? []).map(({ content }) => content);
-  return [...pairs, ...env.values(), ...(run.command ?? []), ...(run.args ?? []), ...files, ...(health?.command ?? [])];
-}
-
-export interface PortFacts {
-  /** The record so far. */
-  record: Service;
-  /** Those of other services: see textsOf. */
-  texts: readonly string[];
-  /** Ports that the image declares. */
-  exposed: readonly number[];
-}
-
-/** Names of the service in texts of others, as they are written there. */
-function hostsOf({ project, service }: Scope, { aliases = [], name }: Service): string[] {
-  const others = project.stack === undefined ? [] : aliasesOf(service, fieldsOf(fieldsOf(project.model).get('services')));
-  return [...new Set([service.toLowerCase(), name, ...others.map((other) => other.toLowerCase()), ...aliases])];
-}
-
-/** Adds the ports that are known; the first is the main one. Without a port, nothing can call the service. */
-export function withPorts({ exposed: ofImage, record, texts }: PortFacts, scope: Scope): Service {
+/** Adds the ports of `ports` and `expose`; the first is the main one. */
+export function withPorts(record: Service, scope: Scope): Service {
   const published = publishedPorts(scope.keys);
   const tcp = published.filter(({ protocol }) => protocol === 'tcp');
-  const names = hostsOf(scope, record);
   const exposed = itemsOf(scope.keys.get('expose')).map(textOf);
-  const own = [...exposed.filter((text) => !text.endsWith('/udp')), record.run?.env?.['PORT'] ?? ''].flatMap(rangeOf);
-  const checked = portsAfter(['localhost', '127.0.0.1', '0.0.0.0', ...names], record.health?.command ?? []);
-  const mentioned = [...tcp.map(({ target }) => target), ...own, ...portsAfter(names, texts)].filter((port) => port > 0);
-  const [port, ...others] = new Set([mentioned, checked, ofImage].find((ports) => ports.length > 0));
+  const declared = [...tcp.map(({ target }) => target), ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(rangeOf)];
+  const [port, ...others] = new Set(declared.filter((one) => one > 0));
   for (const { isCut, part, target, protocol } of published) {
     if (isCut) scope.report('ignored', part, `the range ${textOf(part)}`, 'only its first port counts');
     if (protocol !== 'tcp' && record.run?.network !== 'host')
@@ -119,7 +81,7 @@ export function withPorts({ exposed: ofImage, record, texts }: PortFacts, scope:
     ports: { [protocolOf(port)]: port },
     ...(extra.length > 0 && { extra_ports: extra }),
     ...rest,
-    run: { ...record.run, ...ownNameOf(record, names), ...fixed(hosts.get(port)) },
+    run: { ...record.run, ...ownNameOf(record, scope), ...fixed(hosts.get(port)) },
   };
 }
 
@@ -142,10 +104,22 @@ function hostPortsOf(published: readonly PublishedPort[], { report }: Scope): Ma
   return hosts;
 }
 
-/** A check that calls the app by its own name must reach it before the mesh does. */
-function ownNameOf({ health, run }: Service, names: readonly string[]): Pick<NonNullable<Service['run']>, 'extra_hosts'> {
+/** Outside of a stack, the name of a service leads to its ready instances, but its check must reach the app before that. */
+function ownNameOf({ health, name: record, run }: Service, { project, service }: Scope): Pick<NonNullable<Service['run']>, 'extra_hosts'> {
   const words = health?.command?.join(' ').split(/[^\w.-]+/) ?? [];
+  const names = project.stack === undefined ? [service.toLowerCase(), record] : [];
   const used = names.filter((name) => words.includes(name));
   if (used.length === 0) return {};
   return { extra_hosts: { ...Object.fromEntries(used.map((name) => [name, '127.0.0.1'])), ...run?.extra_hosts } };
+}
+
+/** Adds the UDP ports of `ports` and `expose`, as many as a record can have. Only a stack has them. */
+export function withUdpPorts(record: Service, { at, keys, report }: Scope): Service {
+  const published = publishedPorts(keys).flatMap(({ protocol, target }) => (protocol === 'udp' ? [target] : []));
+  const exposed = itemsOf(keys.get('expose')).flatMap((part) => (textOf(part).endsWith('/udp') ? rangeOf(textOf(part)) : []));
+  const ports = [...new Set([...exposed, ...published])].filter((port) => port > 0);
+  if (ports.length === 0 || !hasEveryPort(record)) return record;
+  const kept = ports.slice(0, mostPorts - 1);
+  if (kept.length < ports.length) report('note', at, 'UDP', `services on other machines reach only the first ${kept.length} ports`);
+  return { ...record, udp_ports: record.udp_ports ?? kept };
 }

@@ -112,15 +112,18 @@ export interface CalledPort {
   service: string;
   /** Absent: the main port. */
   port?: number;
+  /** Set for a UDP port: `dns:53/udp`. */
+  udp?: boolean;
 }
 
 /** Such as `back` or `back:9443`. */
-export function calledName({ port, service }: CalledPort): string {
-  return port === undefined ? service : `${service}:${port}`;
+export function calledName({ port, service, udp }: CalledPort): string {
+  return port === undefined ? service : `${service}:${port}${udp ? '/udp' : ''}`;
 }
 
 /** The opposite of `calledName`. */
 export function parseCalledName(name: string): CalledPort {
   const at = name.indexOf(':');
-  return at < 0 ? { service: name } : { service: name.slice(0, at), port: Number(name.slice(at + 1)) };
+  if (at < 0) return { service: name };
+  return { service: name.slice(0, at), port: Number.parseInt(name.slice(at + 1)), ...(name.endsWith('/udp') && { udp: true }) };
 }

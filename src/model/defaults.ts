@@ -1,7 +1,7 @@
 // Fills in the defaults of records. Only this file and the schemas contain default values; a test compares the two.
 // Resolved parts keep the field names of the records, so that they can be written to the store.
 import type * as t from './generated.ts';
-import { driverOfRun } from './drivers.ts';
+import { abilitiesOf, driverOfRun } from './drivers.ts';
 
 export interface Timings {
   lease_s: number;
@@ -193,6 +193,7 @@ export type ContainerOptions = Pick<
   | 'gpus'
   | 'group_add'
   | 'init'
+  | 'internal'
   | 'ipv6'
   | 'labels'
   | 'network'
@@ -211,7 +212,7 @@ export type ContainerOptions = Pick<
 
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
-  const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, ipv6, labels, shm_bytes, sysctls } = run;
+  const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
   const { network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
@@ -231,6 +232,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     gpus: [...new Set(gpus)].sort(),
     group_add: [...new Set(group_add)].sort(),
     init,
+    internal,
     ipv6,
     labels,
     network,
@@ -299,6 +301,25 @@ export function resolveRun(run: t.Run): ResolvedRun {
 /** The protocol of calls to the app; undefined if it has no port for them, like a queue worker. */
 export function calledProtocolOf({ ports, protocol }: Pick<t.Service, 'ports' | 'protocol'>): t.Service['protocol'] | undefined {
   return ports[protocol] === undefined ? undefined : protocol;
+}
+
+/** Whether the name of a service leads to every port of its containers, and to each port only itself. */
+export function hasEveryPort({ kind, mesh_mode: mode, run, stack }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack'>): boolean {
+  return stack !== undefined && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
+}
+
+/** The networks that a service joins; none outside of a stack. */
+export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks' | 'stack'>): readonly string[] {
+  return stack === undefined ? [] : (networks ?? [`${stack}_default`]);
+}
+
+/** The main port of a service, if it has one, and its extra ports. */
+export function declaredPortsOf({
+  extra_ports: extra = [],
+  ports,
+  protocol,
+}: Pick<t.Service, 'extra_ports' | 'ports' | 'protocol'>): number[] {
+  return [ports[protocol], ...extra.map(({ port }) => port)].filter((port) => port !== undefined);
 }
 
 /** Ports that may be allocated on a node, from and to included. The default is outside the kernel's ephemeral range. */

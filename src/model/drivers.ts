@@ -13,6 +13,7 @@ export const driverFields = [
   'files',
   'tmpfs',
   'ipv6',
+  'internal',
   'shm_bytes',
   'ulimits',
   'sysctls',

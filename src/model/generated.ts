@@ -75,6 +75,15 @@ export type HostAccess = string[];
  */
 export type Hostname = string;
 /**
+ * The TCP ports at which its container has listened so far, if it belongs to a stack. Observed by the agent.
+ *
+ * @maxItems 64
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "listening_ports".
+ */
+export type ListeningPorts = Port[];
+/**
  * A way to run an app.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -97,6 +106,16 @@ export type Timestamp = string;
  * via the `definition` "aliases".
  */
 export type Aliases = string[];
+/**
+ * The networks that a service of a `stack` joins, by the names that Docker Compose gives them. Default: `STACK_default`. Stacks on the same network know the short names and aliases of the services there, and `stack deploy` writes the policies between these.
+ *
+ * @minItems 1
+ * @maxItems 32
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "networks".
+ */
+export type Networks = string[];
 /**
  * A revision of the store.
  *
@@ -218,6 +237,10 @@ export interface Assignment {
       addr: Ip;
       port: Port;
     };
+    /**
+     * Whether callers reach every port of the container through `bind`: it belongs to a stack.
+     */
+    every_port?: boolean;
     /**
      * A TCP port.
      */
@@ -458,6 +481,10 @@ export interface Run {
    * Whether the container also gets an IPv6 address, for apps that listen on :: or ::1 and for calls to IPv6 hosts. Default: false.
    */
   ipv6?: boolean;
+  /**
+   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
+   */
+  internal?: boolean;
   /**
    * Size of /dev/shm in bytes. Default: that of the engine, usually 67108864.
    */
@@ -1301,6 +1328,7 @@ export interface InstanceReport {
    * Id of the container or pid of the process.
    */
   container_id?: string;
+  listening_ports?: ListeningPorts;
   /**
    * Last exit code of its app, if it has ended.
    */
@@ -2053,10 +2081,19 @@ export interface ServiceAddress {
    */
   port?: number;
   /**
+   * Set if `port` is one of `udp_ports`.
+   */
+  udp?: boolean;
+  /**
    * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
    */
   stack?: string;
   aliases?: Aliases;
+  networks?: Networks;
+  /**
+   * Set for containers of a stack. Each port that leads to them has an address of its own, and nodes refuse calls to other ports.
+   */
+  every_port?: boolean;
   /**
    * RFC 3339 date and time with zone.
    */
@@ -2144,6 +2181,7 @@ export interface ServiceInstance {
    * Id of the container or pid of the process.
    */
   container_id?: string;
+  listening_ports?: ListeningPorts;
   /**
    * Other ports that its assignment uses on the node, which stay known if the assignment becomes unreadable.
    */
@@ -2442,6 +2480,12 @@ export interface Service {
    */
   extra_ports?: ExtraPort[];
   /**
+   * UDP ports of a container in a `stack` that its stack, and stacks on a common network, also reach from other machines.
+   *
+   * @maxItems 32
+   */
+  udp_ports?: Port[];
+  /**
    * Whether callers must use mTLS if no policy applies.
    */
   mtls_required?: boolean;
@@ -2460,6 +2504,7 @@ export interface Service {
    */
   stack?: string;
   aliases?: Aliases;
+  networks?: Networks;
   /**
    * `replicated`: as many instances as `replicas`. `global`: one on each node that matches `placement`.
    */

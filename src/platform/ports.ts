@@ -299,6 +299,8 @@ export interface Prober {
   probe(target: ProbeTarget): Promise<ProbeResult>;
   /** Sends a POST request to an app. Never rejects; a status of 400 or above is a failure. */
   call(target: HookTarget): Promise<{ ok: true; status: number } | { ok: false; reason: string }>;
+  /** The TCP listeners in the container with this process and address; empty if they can't be read. */
+  listeners(pid: number, address: string): { address: string; port: number }[];
 }
 
 /** The admin API of one Caddy. `config` returns its whole running configuration, or undefined if it has none. */

@@ -15,7 +15,7 @@ import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { checkSignatures } from './cosign.ts';
 import { RegistryClient } from './client.ts';
-import { exposedPortsIn } from './protocol.ts';
+import { volumesIn } from './protocol.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-registry-'));
 const servers = new Set<Server & { closeAllConnections(): void }>();
@@ -381,8 +381,8 @@ test('a registry with endless lists of referrers gets a limited number of reques
   assert.equal(requests.length, 1 + 8);
 });
 
-test('the ports of an image are those of its Linux configuration', async () => {
-  const config = { config: { ExposedPorts: { '9000/tcp': {}, '53/udp': {}, '8123': {} } } };
+test('the volumes of an image are those of its Linux configuration', async () => {
+  const config = { config: { Volumes: { '/logs': {}, '/data': {} } } };
   const answers = new Map<string, unknown>([
     [
       '/v2/app/manifests/1',
@@ -394,6 +394,6 @@ test('the ports of an image are those of its Linux configuration', async () => {
     ['/v2/app/manifests/3', { manifests: [{ digest: one, platform: null }], config: null }],
   ]);
   const registry = await serve(({ url = '' }, response) => response.end(JSON.stringify(answers.get(url))));
-  const ports = await Promise.all(['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(exposedPortsIn)));
-  assert.deepEqual(ports, [[8123, 9000], [8123, 9000], []]);
+  const volumes = await Promise.all(['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(volumesIn)));
+  assert.deepEqual(volumes, [['/data', '/logs'], ['/data', '/logs'], []]);
 });

@@ -78,13 +78,6 @@ export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; dig
   return isDigest(own) ? { kind: 'blobs', digest: own } : undefined;
 }
 
-/** The TCP ports that an image declares: from its configuration, or from Docker's answer about a local image. */
-export function exposedPortsIn(configuration: string): number[] {
-  const { Config, config = Config } = parsedObject(configuration) ?? {};
-  const ports = Object.keys((config as { ExposedPorts?: object | null } | null | undefined)?.ExposedPorts ?? {});
-  return ports.flatMap((port) => (/^\d{1,5}(\/tcp)?$/.test(port) ? [Number.parseInt(port)] : [])).sort((a, b) => a - b);
-}
-
 /** The paths that an image declares with VOLUME, in its configuration or in Docker's description of it. */
 export function volumesIn(configuration: string): string[] {
   const { Config, config = Config } = parsedObject(configuration) ?? {};

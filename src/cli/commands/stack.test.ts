@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
-import type { JobRun, Service, ServiceStatus } from '#model/generated.ts';
+import type { JobRun, MTLSPolicy, Service, ServiceStatus } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { collectBundle } from '#cli/compose-bundle.ts';
@@ -132,15 +132,24 @@ test('a stack that was deleted and is deployed again runs its jobs again, althou
   }
 });
 
-test('while a registry does not answer, services keep the ports that their image had', async () => {
+test('stacks that share a network may call each other, until one of them leaves it or is deleted', async () => {
   const context = await cluster();
-  const yaml = (tag: string, keys = ''): string => `services: { db: { image: "127.0.0.1:1/db:${tag}"${keys} } }`;
-  await deploy(context, yaml('1', ', expose: [5432, 9187]'), ['--allow-host-access']);
-  const [before] = await list<Service>(context, 'service');
-  assert.equal(await deploy(context, yaml('2')), 0);
-  assert.match(context.printed.err, /could not read the ports of 127.0.0.1:1\/db:2, so it keeps 5432, 9187/);
-  const [{ last_update: _update, ...updated } = assert.fail()] = await list<Service>(context, 'service');
-  assert.deepEqual(updated, { ...before, run: { ...before?.run, image: '127.0.0.1:1/db:2' } });
+  const deployAs = async (stack: string, yaml: string): Promise<void> => assert.equal(await deploy(context, yaml, [], stack), 0);
+  const between = async (): Promise<string[]> =>
+    (await list<MTLSPolicy>(context, 'policy')).map(({ policy_id: id }) => id).filter((id) => id.includes('edge-'));
+  const joined = 'services: { web: { image: a, networks: [default, proxy] }, db: { image: a } }\nnetworks: { proxy: { external: true } }';
+  const edge = 'services: { caddy: { image: a } }\nnetworks: { default: { name: proxy } }';
+  const both = ['edge-caddy-to-shop-web', 'shop-web-to-edge-caddy'];
+  await deployAs('edge', edge);
+  await deployAs('shop', joined);
+  assert.deepEqual(await between(), both);
+  await deployAs('edge', edge);
+  assert.deepEqual(await between(), both);
+  await deployAs('shop', 'services: { web: { image: a }, db: { image: a } }');
+  assert.deepEqual(await between(), []);
+  await deployAs('shop', joined);
+  await ctl(context, 'stack', 'delete', 'edge', '--force');
+  assert.deepEqual(await between(), []);
 });
 
 test('a volume that the image declares gets a name, and keeps it while the next image cannot be read', async () => {

@@ -173,6 +173,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     if (rule === 'signed_by') return signatureAdvice(value, found);
     return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
   },
+  internal_open:
+    'install nftables on the node and turn on mesh.packet_filter, or remove run.internal of the service: in a compose file, internal of its network',
   confinement_off:
     "install nftables on the node and turn on mesh.packet_filter, or let its processes run unconfined: set process.user in the agent's configuration",
   users_used_up: "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",

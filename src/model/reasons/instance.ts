@@ -30,6 +30,7 @@ export const instanceReasons = {
     const cause = Object.hasOwn(missingSignatures, found) ? `: ${missingSignatures[found as MissingSignature]}` : '';
     return `the policy of its node refuses ${value} (policy.${rule})${cause}`;
   }),
+  internal_open: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the container from other networks: ${problem}`),
   confinement_off: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the process from the ports of the machine: ${problem}`),
   users_used_up: row({}, () => 'all users that the agent may give to processes belong to other services'),
   /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */

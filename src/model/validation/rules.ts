@@ -2,7 +2,7 @@
 import { calledName, isUnspecified } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
-import { calledProtocolOf, extraPortsOf, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
@@ -37,6 +37,8 @@ function checkService(service: Service, refuse: Refuse): void {
   if (service.name === peopleCaller)
     refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for people in policies; choose another name`);
   checkStack(service, refuse);
+  if (service.udp_ports && !hasEveryPort(service))
+    refuse('$.udp_ports', service.udp_ports, 'stack', 'are for the containers of a stack that have a sidecar and a bridge; leave them out');
   checkJob(service, refuse);
   checkGlobal(service, refuse);
   if (service.kind !== 'job' && calledProtocolOf(service) === undefined) checkPortless(service, refuse);
@@ -67,7 +69,8 @@ function checkService(service: Service, refuse: Refuse): void {
   }
 }
 
-function checkStack({ aliases, name, stack }: Service, refuse: Refuse): void {
+function checkStack({ aliases, name, networks, stack }: Service, refuse: Refuse): void {
+  if (networks && stack === undefined) refuse('$.networks', networks, 'stack', 'connect stacks; set stack, or leave them out');
   if (stack !== undefined && !name.startsWith(`${stack}-`))
     refuse('$.name', name, 'stack', `must start with ${stack}-, because the service belongs to the stack ${stack}; found ${name}`);
   if (aliases && stack === undefined)

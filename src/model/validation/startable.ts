@@ -110,6 +110,8 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
 
 /** Docker changes nothing in the machine's network, and forwards no port there. */
 function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service, run: Run, refuse: Refuse): void {
+  if (run.internal)
+    refuse('$.run.internal', true, 'is for a bridge, and with network host the app reaches all that the machine does; leave it out');
   if (run.ipv6) refuse('$.run.ipv6', true, "is for a bridge, and with network host the app has the machine's addresses; leave it out");
   for (const [name, value] of Object.entries(run.sysctls ?? {})) {
     if (name.startsWith('net.'))

@@ -1,6 +1,7 @@
 // Leads a person's connections to an app, through the agent of its node. The caller carries the bytes.
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
+import { hasEveryPort } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
@@ -20,6 +21,8 @@ export interface TunnelDestination {
   instance?: string;
   /** The port that callers of the service reach; absent if it has none, or if its record is unreadable. */
   service_port?: number;
+  /** Set for a service of a stack that declares no port: a local port then leads to the same port of the app. */
+  same_ports?: true;
 }
 
 /** The app and the ports that a person wants to reach. */
@@ -27,7 +30,7 @@ export interface TunnelInput {
   /** SERVICE or INSTANCE. */
   subject: string;
   /** The ports to reach. Without `remote`: that of the service. */
-  ports: readonly { remote?: number }[];
+  ports: readonly { local?: number; remote?: number }[];
 }
 
 /** Throws `not_found`, and `invalid_argument` for an invalid port, for several instances, or if the service lacks a port that is needed. */
@@ -41,6 +44,8 @@ export async function findTunnelDestination(context: OpContext, { ports, subject
   const found = await readOne(context, 'service', [destination.service]);
   const service = found && (entryOf(found)?.record as Service | undefined);
   const port = service?.ports[service.protocol];
+  if (service && port === undefined && hasEveryPort(service) && ports.every(({ local, remote }) => remote ?? local))
+    return { ...destination, same_ports: true };
   if (service && port === undefined && ports.some(({ remote }) => remote === undefined))
     throw new PhotonError('invalid_argument', `the service ${destination.service} has no port`, {
       next: `If its app listens on one, name it: photoncloud-ctl port-forward ${destination.service} :PORT`,

@@ -67,6 +67,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     started: 'agent',
     restarts: 'agent',
     container_id: 'agent',
+    listening_ports: 'agent',
     image_digest: 'agent',
     local_ports: 'controller',
     job: 'controller',

@@ -3,7 +3,16 @@
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
 // document needs the check.
 import type { Change } from './change.ts';
-import { calledProtocolOf, dataVolumes, dependenciesOf, extraPortsOf, replicasOf, shareableVolumes, timingsOf } from '#model/defaults.ts';
+import {
+  calledProtocolOf,
+  dataVolumes,
+  dependenciesOf,
+  extraPortsOf,
+  hasEveryPort,
+  replicasOf,
+  shareableVolumes,
+  timingsOf,
+} from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
@@ -85,7 +94,8 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
   const isPortless = (record: Change['base']): boolean => record !== undefined && calledProtocolOf(record as Service) === undefined;
   const portless = changed.filter(({ record }) => isPortless(record));
   for (const change of portless)
-    if (serviceOf(change).kind !== 'job' && !isPortless(change.base)) change.notes.push('it has no ports, so no other service can call it');
+    if (serviceOf(change).kind !== 'job' && !hasEveryPort(serviceOf(change)) && !isPortless(change.base))
+      change.notes.push('it has no ports, so no other service can call it');
   const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
   if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
   const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
@@ -93,6 +103,7 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
     for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
       const target = all.get(service);
       if (!names.has(name) && !names.has(service)) continue;
+      if (target && port !== undefined && hasEveryPort(target)) continue;
       if (target && port !== undefined && !extraPortsOf(target).some((one) => one.port === port))
         throw new PhotonError(
           'invalid_record',

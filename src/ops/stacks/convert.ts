@@ -7,7 +7,6 @@ import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import type { OpContext } from '#ops/context.ts';
 import { documentOf } from '#ops/records/read.ts';
-import { portsOfImage } from '#plan/stacks/deploy.ts';
 import type { FindingEvent, MessageEvent } from './events.ts';
 
 /** The input of `convertBundle`. */
@@ -20,7 +19,7 @@ export interface ConvertInput {
 }
 
 /**
- * Yields the findings and returns the records. If the ports of an image are unknown, uses those of the `running` services with another
+ * Yields the findings and returns the records. If the volumes of an image are unknown, uses those of the `running` services with another
  * version of it. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the findings if a key is refused.
  */
 export function* convertRecords(
@@ -30,20 +29,8 @@ export function* convertRecords(
   if (stack !== undefined) checkStackName(stack);
   checkBundle(bundle);
   const input = { ...inputOf(bundle), ...(environment && { environment }), ...(stack !== undefined && { stack }) };
-  let result = convertCompose(input);
-  const exposed = new Map<string, number[]>();
-  for (const image of new Set(isRefused(result) ? [] : result.unknownPorts)) {
-    const declared = (ownField(bundle.image_ports, image) as ComposeBundle['image_ports'][string] | undefined) ?? {
-      error: 'the bundle does not have them',
-    };
-    const ports = Array.isArray(declared) ? declared : portsOfImage(image, running);
-    exposed.set(image, ports);
-    if (Array.isArray(declared)) continue;
-    const kept = ports.length === 0 ? '' : `, so it keeps ${ports.join(', ')}`;
-    yield { type: 'warning', message: `could not read the ports of ${image}${kept}: ${declared.error}` };
-  }
-  const imageVolumes = yield* readImageVolumes(bundle, result, running);
-  result = convertCompose({ ...input, exposed, imageVolumes });
+  const imageVolumes = yield* readImageVolumes(bundle, convertCompose(input), running);
+  const result = convertCompose({ ...input, imageVolumes });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   return result;

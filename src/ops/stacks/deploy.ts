@@ -1,5 +1,6 @@
 // Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes what is left over.
-// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none.
+// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none, except the
+// policies that let other stacks on a common network call this one.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/count.ts';
@@ -26,6 +27,7 @@ import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
+import { policiesBetween } from '#plan/stacks/policies.ts';
 import { convertRecords } from './convert.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -48,7 +50,9 @@ async function* planStack(
   const services = recordsOf<Service>(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
-  const desired = yield* convertRecords({ bundle, stack, environment }, services);
+  const converted = yield* convertRecords({ bundle, stack, environment }, services);
+  const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
+  const desired = { ...converted, policies: [...converted.policies, ...policiesBetween(converted.services, others, environment)] };
   const changes = await planChanges(context, manifestsOf(context, stack, desired));
   refuseForeign(stack, changes);
   return { changes, present, left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }) };
@@ -120,7 +124,7 @@ function manifestsOf({ clusterId }: OpContext, stack: string, { policies, servic
 
 function refuseForeign(stack: string, changes: readonly Change[]): void {
   const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;
-  const foreign = changes.find((change) => change.readAt > 0 && ownerOf(change) !== stack);
+  const foreign = changes.find((change) => change.readAt > 0 && ownerOf(change) !== (change.record as Service | MTLSPolicy).stack);
   if (!foreign) return;
   const { base, manifest } = foreign;
   const owner = ownerOf(foreign);

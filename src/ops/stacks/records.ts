@@ -9,6 +9,7 @@ import type { MessageEvent } from './events.ts';
 /** The valid records of one stack. */
 export interface StackRecords {
   services: Found[];
+  /** With those that let other stacks call its services. */
   policies: Found[];
 }
 
@@ -40,7 +41,10 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
       };
   }
   const ofStack = (found: Found): boolean => stackOf(found) === name;
-  return { services: services.filter(ofStack), policies: policies.filter(ofStack) };
+  const own = new Set(services.filter(ofStack).map((one) => idsOfFound(one)[0]));
+  const leadsHere = (found: Found): boolean =>
+    stackOf(found) !== undefined && own.has((entryOf(found)?.record as MTLSPolicy | undefined)?.target_service);
+  return { services: services.filter(ofStack), policies: policies.filter((one) => ofStack(one) || leadsHere(one)) };
 }
 
 /** As readStack, but throws `not_found` if there is no such stack. */

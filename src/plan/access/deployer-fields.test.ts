@@ -25,7 +25,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
-      run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.shm_bytes run.ulimits.name
+      run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
       run.sandbox.cap_drop`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
@@ -112,4 +112,12 @@ test('every field of every kind that a deployer can write has a class', () => {
 
 test('a change of each field of a service needs what its class says: nothing, a renewed grant, or more access', () => {
   assert.deepEqual(Object.fromEntries(pathsOf(schemaOf('service')).map((path) => [path, measure(path)])), listed('service'));
+});
+
+test('a deployer cannot open all ports of a granted container by putting it into a stack', () => {
+  const granted: Service = { name: 'shop-db', protocol: 'tcp', ports: { tcp: 5432 }, run: { image: 'db', privileged: true } };
+  const { access, spec = '' } = workloadOfService(granted, nothingReserved);
+  const changed = { ...granted, stack: 'shop' };
+  const gap = requestGap({ service: granted.name, access, spec_sha256: spec }, changed, workloadOfService(changed, nothingReserved));
+  assert.equal(gap?.lacks, 'spec');
 });

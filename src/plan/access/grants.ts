@@ -2,7 +2,7 @@
 // each start.
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
-import { appAddrOf, calledProtocolOf, extraPortsOf, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
+import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
 import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
@@ -23,6 +23,9 @@ export interface Workload {
 }
 
 type Execution = Pick<Assignment, 'health' | 'pre_stop' | 'protocol'> & Pick<Service, 'extra_ports'>;
+
+/** In place of the mesh mode: by adding `stack`, a deployer would open ports that the operator has not seen. */
+const everyPort = 'every_port';
 
 function workloadOf(
   run: Run,
@@ -74,7 +77,7 @@ export function workloadOfService(
     spec.run,
     accessOf(service.name, spec.run, reserved, nameAccessOf(service, reserved)),
     spec.ports[spec.protocol],
-    meshModeOf(service),
+    hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),
     {
       health,
       extra_ports: spec.extra_ports ?? [],
@@ -103,7 +106,13 @@ export function workloadOfAssignment(assignment: Assignment, reserved: Reserved)
   if (!managed || !run) return { access: app ? loopbackAccessOf(app.addr, [app.port, ...extra.map((one) => one.app_port)]) : [] };
   const image = digest ?? run.image;
   return {
-    ...workloadOf(run, accessOf(assignment.service, run, reserved), app?.container_port, mesh.mode, assignment),
+    ...workloadOf(
+      run,
+      accessOf(assignment.service, run, reserved),
+      app?.container_port,
+      mesh.every_port ? everyPort : mesh.mode,
+      assignment,
+    ),
     ...(image !== undefined && { image }),
   };
 }

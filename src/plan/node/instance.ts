@@ -5,6 +5,7 @@
 import {
   areNamesUnproven,
   confinementGate,
+  internalGate,
   isFilterPending,
   isHostFilterPending,
   isSidecarPending,
@@ -46,8 +47,8 @@ function serves(work: LocalInstance): boolean {
  * An app without a port has no connections to wait for; of a unit without `app`, this is unknown. A missing record needs a minimum drain:
  * if the whole store was emptied, the agent may notice that only later.
  */
-function drainMs({ assignment, origin }: LocalInstance): number {
-  const drainS = listens(assignment) || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
+function drainMs({ assignment, memory, origin }: LocalInstance): number {
+  const drainS = listens(assignment) || memory.listening || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
   return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
 }
 
@@ -191,7 +192,7 @@ function stepsTowardsRunning(at: Position): Steps {
       const why = crash && sentenceOf(crash.reason);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const unconfined = confinementGate(snapshot, work.assignment);
+      const unconfined = confinementGate(snapshot, work.assignment) ?? internalGate(snapshot, work.assignment);
       if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
@@ -236,7 +237,7 @@ function startGate(at: Position): Reason | undefined {
   const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
-  const unconfined = confinementGate(snapshot, work.assignment);
+  const unconfined = confinementGate(snapshot, work.assignment) ?? internalGate(snapshot, work.assignment);
   if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;

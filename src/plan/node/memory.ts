@@ -114,7 +114,7 @@ export function remember(
   const next = new Map<string, InstanceMemory>();
   const addresses = containerAddresses(snapshot, work);
   for (const one of work) {
-    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, inbound } = one.memory;
+    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, inbound, listening } = one.memory;
     const memory: InstanceMemory = {};
     const ending = isEnding(one);
     const since = drainingSinceMs ?? (snapshot.trustLevel === 'trusted' || one.outage === 'stop' ? snapshot.monotonicMs : undefined);
@@ -123,6 +123,7 @@ export function remember(
       memory.drainBeganAt = drainBeganAt;
     }
     if (ending && inbound !== undefined) memory.inbound = inbound;
+    if (listening) memory.listening = listening;
     const probe = probeStateOf(one, probes.get(one.name), snapshot.monotonicMs);
     if (probe) memory.probe = probe;
     const probed = { ...one, memory: { ...one.memory, ...(probe && { probe }) } };

@@ -63,11 +63,17 @@ function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean
   return unit.value?.state !== 'running';
 }
 
+function isCalled(assignment: LocalInstance['assignment']): boolean {
+  return listens(assignment) || assignment.mesh.every_port === true;
+}
+
 /** Empty if no calls can reach the app yet. */
 function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, network: UnitNetwork | undefined): object[] {
   const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
   const app = appEndpoint(work, network);
-  if (!app || !mesh.bind || !listens(work.assignment)) return [];
+  // At the address of any other app, further ports are those of the machine.
+  const hasEveryPort = mesh.every_port === true && app?.container === 'own';
+  if (!app || !mesh.bind || !(listens(work.assignment) || hasEveryPort)) return [];
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const hasTcp = [protocol, ...extra.map((one) => one.protocol)].includes('tcp');
@@ -84,6 +90,7 @@ function instanceTable(snapshot: NodeSnapshot, { work, draining }: MeshWork, net
       id: instance_id,
       app_addr: hostPort(app.addr, app.port),
       mesh_bind_addr: hostPort(mesh.bind.addr, mesh.bind.port),
+      ...(hasEveryPort && { every_port: true }),
       draining,
       ...(until !== undefined && { drain_until: timestamp(until) }),
       ...(ports.length > 0 && { extra_port: ports }),
@@ -121,16 +128,18 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
   // While the engine does not answer, the container may run: it must not lose its entry.
-  if (list.some(({ work }) => !work.unit.known && work.assignment.app && listens(work.assignment) && !appEndpoint(work))) return undefined;
+  if (list.some(({ work }) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
   const protocol = list.find(({ work }) => work.assignment.protocol !== undefined)?.work.assignment.protocol;
+  // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one could carry data out.
+  const runs = list.map(({ work }) => work.assignment.run);
+  const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
   return `${stringify({
     service: {
       name: service,
       ...(protocol !== undefined && { protocol }),
       ...(control !== undefined && !inUse.includes(control) && { control_addr: control }),
-      // During an update, the other instances still need the machine's resolvers.
-      ...(list.every(({ work }) => work.assignment.run?.dns?.length) && { forward_dns: false }),
+      ...(!forwardsDns && { forward_dns: false }),
       ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
     },
     ...(instance.length > 0 && { instance }),

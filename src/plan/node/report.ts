@@ -22,7 +22,7 @@ import type { Unit } from '#plan/shared/unit.ts';
 import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
-import { observedPart } from '#plan/shared/observed-instance.ts';
+import { observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';
 import { hookProblem } from './health/pre-stop.ts';
@@ -153,12 +153,14 @@ export interface InstanceFacts {
   /** How a task ended. */
   taskEnd?: TaskEnd;
   imageDigest?: string;
+  /** The ports at which its container listens now. */
+  listening?: readonly number[];
 }
 
 /** The record with what the agent observes now. */
 export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
   const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
-  const next: ServiceInstance = { ...rest, ...verdict };
+  const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;

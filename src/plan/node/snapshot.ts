@@ -137,6 +137,8 @@ export interface InstanceMemory {
   taskEnd?: TaskEnd;
   /** Open inbound connections in the sidecar's last report; absent if the sidecar does not answer. */
   inbound?: number;
+  /** The ports at which a container of a stack listens now; absent if there are none. */
+  listening?: readonly number[];
   /** The container's address on its service's bridge, chosen before the container exists. */
   address?: string;
 }

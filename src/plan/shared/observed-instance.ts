@@ -17,7 +17,33 @@ export function isSlow({
 
 /** The observed fields of a record or report, without absent ones. */
 export function observedPart(record: ServiceInstance | InstanceReport): ObservedInstance {
-  const { state, reason, reason_code, reason_details, started, restarts, image_digest, container_id, exit_code, ended_at } = record;
-  const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, exit_code, ended_at };
+  const {
+    state,
+    reason,
+    reason_code,
+    reason_details,
+    started,
+    restarts,
+    image_digest,
+    container_id,
+    listening_ports,
+    exit_code,
+    ended_at,
+  } = record;
+  const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, listening_ports, exit_code, ended_at };
   return { state, ...Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)) };
+}
+
+const mostListeningPorts = 64;
+
+/**
+ * The known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes all nodes write their packet
+ * filter, so neither an app nor a node may cause changes without end.
+ */
+export function withListeningPorts(
+  { listening_ports: known = [] }: Pick<ObservedInstance, 'listening_ports'>,
+  seen: readonly number[] = [],
+): Pick<ObservedInstance, 'listening_ports'> {
+  const ports = [...new Set([...known, ...seen])].slice(0, mostListeningPorts);
+  return ports.length === 0 ? {} : { listening_ports: ports };
 }

@@ -3,7 +3,6 @@
 import { revisionOf } from '#model/digest.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
-import { referenceOf } from '#plan/shared/image.ts';
 
 /** The valid records of a stack. */
 export interface Stack {
@@ -35,15 +34,6 @@ export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { 
     ({ policy_id: id, source_service: source, target_service: target }) => !ids.has(id) && !kept.has(source) && !kept.has(target),
   );
   return { services, policies };
-}
-
-/** The ports that a service with another version of the image has, the main one first. */
-export function portsOfImage(image: string, services: readonly Service[]): number[] {
-  const portsOf = ({ extra_ports: extra = [], ports, protocol }: Service): number[] =>
-    [ports[protocol], ...extra.map(({ port }) => port)].filter((port) => port !== undefined);
-  const { name } = referenceOf(image);
-  const alike = services.filter(({ run }) => run?.image !== undefined && referenceOf(run.image).name === name);
-  return alike.map(portsOf).find((ports) => ports.length > 0) ?? [];
 }
 
 /** The run that other services wait for, or undefined if deploying the job has to start one: its current revision has not succeeded. */

@@ -34,7 +34,7 @@ async function portForward(context: Context, subject: string, ports: readonly Po
       const forwarder = new Forwarder(tunnels, terminal.err);
       const openPorts = async (): Promise<string> => {
         let text = '';
-        for (const { local, remote = destination.service_port } of ports) {
+        for (const { local, remote = destination.same_ports ? local : destination.service_port } of ports) {
           const port = await forwarder.listen(local, remote);
           await tunnels.check(remote, signal);
           text += `localhost:${port} → ${destination.instance ?? destination.service}${remote === undefined ? '' : `:${remote}`}\n`;

@@ -11,14 +11,13 @@ const bundleOf = (text: string): ComposeBundle => ({
   profiles: [],
   variables: { TAG: '1' },
   files: { '/shop/compose.yaml': { kind: 'file', text } },
-  image_ports: { 'db:1': [5432] },
 });
 
 export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
-  assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['ports'], { tcp: 5432 });
+  assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['run'], { image: 'db:1' });
   const refused = bundleOf('services: { db: { image: db, runtime: other } }');
   await assert.rejects(collect(ops.deployStack(context, { stack, bundle: refused })), { code: 'invalid_record' });
   assert.equal((await collect(ops.diffStack(context, { stack, bundle }))).result.changes[0]?.action, 'create');
@@ -28,6 +27,8 @@ export const tour: Tour = async (ops, context) => {
     deployed.map(({ action, id }) => [id, action]),
     [['shop-db', 'created']],
   );
+  const destination = await ops.findTunnelDestination(context, { subject: 'shop-db', ports: [{ local: 5432 }] });
+  assert.deepEqual(destination, { service: 'shop-db', same_ports: true });
   const waited = await settle(context, collect(ops.waitDeployed(context, { deployed, timeoutMs: 1000 })));
   assert.deepEqual([waited.result.outcome, waited.result.pending], ['timed_out', { about: 'shop-db' }]);
   assert.deepEqual(await ops.listStacks(context), [{ stack, ready: 0, services: 1, state: 'waiting' }]);

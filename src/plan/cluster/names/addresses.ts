@@ -12,7 +12,7 @@ import { parseTimestamp } from '#model/time.ts';
 type AddressEntry = Entry<ServiceAddress>;
 
 /** Under which other names a service is reached: only within its stack. */
-export type Naming = Pick<ServiceAddress, 'stack' | 'aliases'>;
+export type Naming = Pick<ServiceAddress, 'stack' | 'aliases' | 'networks' | 'every_port'>;
 
 /** The input of `decideAddresses`. */
 export interface AddressFacts {
@@ -86,8 +86,13 @@ function namingOf(namings: AddressFacts['namings'], { port, service }: CalledPor
 
 /** The record of an address in use, or undefined if it is up to date. */
 function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
-  const { released_at: _released, stack, aliases, ...rest } = record;
-  const before: Naming = { ...(stack !== undefined && { stack }), ...(aliases && { aliases }) };
+  const { released_at: _released, stack, aliases, networks, every_port, ...rest } = record;
+  const before: Naming = {
+    ...(stack !== undefined && { stack }),
+    ...(aliases && { aliases }),
+    ...(networks && { networks }),
+    ...(every_port && { every_port }),
+  };
   const naming = namingOf(namings, record);
   const isCurrent = record.released_at === undefined && canonicalJson(naming) === canonicalJson(before);
   return isCurrent ? undefined : { ...rest, ...naming };

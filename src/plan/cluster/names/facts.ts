@@ -1,5 +1,6 @@
 // The names that need a virtual address, as the records of a cluster show them.
 import { calledName, parseCalledName } from '#model/address.ts';
+import { declaredPortsOf, hasEveryPort } from '#model/defaults.ts';
 import { explain, type Explained } from '#model/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/service-range.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
@@ -31,6 +32,7 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
   const broken = [...tables.invalid.values()];
   const unknown = broken.filter(({ kind }) => kind === 'service' || kind === 'policy').map(({ createRevision }) => createRevision);
   const names = namesOf(tables);
+  addListeningPorts(tables, names);
   const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
   return {
     range: serviceRangeOf(tables.meta.record),
@@ -56,7 +58,13 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
     if (record.stack === undefined) continue;
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
-    namings.set(name, { stack: record.stack, ...(aliases.length > 0 && { aliases }) });
+    const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(record);
+    namings.set(name, {
+      stack: record.stack,
+      ...(aliases.length > 0 && { aliases }),
+      ...(record.networks && { networks: record.networks }),
+      ...(isEveryPort && { every_port: true }),
+    });
   }
   return namings;
 }
@@ -69,7 +77,9 @@ function namesOf({ policies, services }: ClusterTables): Map<string, number> {
   };
   for (const { createRevision, record } of services.values()) {
     add(record.name, createRevision);
-    for (const { port } of record.extra_ports ?? []) add(calledName({ service: record.name, port }), createRevision);
+    const ports = hasEveryPort(record) ? declaredPortsOf(record) : (record.extra_ports ?? []).map(({ port }) => port);
+    for (const port of ports) add(calledName({ service: record.name, port }), createRevision);
+    for (const port of record.udp_ports ?? []) add(calledName({ service: record.name, port, udp: true }), createRevision);
     for (const { service } of record.upstreams ?? []) add(service, createRevision);
     for (const name of dependenciesOf(record)) add(name, createRevision);
   }
@@ -78,4 +88,26 @@ function namesOf({ policies, services }: ClusterTables): Map<string, number> {
   names.delete(reservedService);
   names.delete(peopleCaller);
   return names;
+}
+
+/** With released ones, which stay reserved for a day: an app with random ports gets new ones with each instance. */
+const mostAddressesOfService = 128;
+
+/** Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services still get theirs. */
+function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Map<string, number>): void {
+  const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
+  let free = capacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;
+  for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (!hasEveryPort(record)) continue;
+    const own = new Set(owned.get(service)?.map((one) => calledName(one.record)));
+    const ports = [...(instances.get(service)?.values() ?? [])].flatMap((one) => one.record.listening_ports ?? []);
+    for (const port of ports.sort((a, b) => a - b)) {
+      const name = calledName({ service, port });
+      const isNew = !own.has(name);
+      if (names.has(name) || (isNew && (free < 1 || own.size >= mostAddressesOfService))) continue;
+      if (isNew) free--;
+      own.add(name);
+      names.set(name, createRevision);
+    }
+  }
 }

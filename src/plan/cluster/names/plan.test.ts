@@ -100,7 +100,7 @@ test('services and the names that records mention get an address; a recreated se
 
 test('an address has the stack and the aliases of its service, as long as its record does not say otherwise', () => {
   const names = new Names();
-  const put = (more: object): void => names.cluster.put('service', serviceOf('shop-db', more));
+  const put = (more: object): void => names.cluster.put('service', serviceOf('shop-db', { ports: {}, protocol: 'tcp', ...more }));
   const naming = (): unknown[] => [names.recordOf('shop-db')?.stack, names.recordOf('shop-db')?.aliases];
   names.policy('shop-db');
   names.settle();

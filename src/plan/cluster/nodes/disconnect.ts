@@ -2,7 +2,7 @@
 // period; and whether a disconnected agent stops them in time.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the node, so that the wait
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
-import { calledProtocolOf, drainOf, runOf } from '#model/defaults.ts';
+import { calledProtocolOf, drainOf, hasEveryPort, runOf } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { lostAtMs, type NodeView } from './node-health.ts';
@@ -31,7 +31,7 @@ export function duplicateInstancesWarning(service: Service, nodeGraceS: number):
   if (stopS === undefined || !run) return undefined;
   const replacedS = Math.max(replaceS ?? 0, nodeGraceS);
   const preStopS = service.pre_stop ? (service.pre_stop.timeout_s ?? 10) : 0;
-  const drainS = calledProtocolOf(service) === undefined ? 0 : drainOf(service);
+  const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainOf(service);
   const overS = stopS + drainS + preStopS + run.stop_timeout_s;
   if (overS <= replacedS) return undefined;
   const parts = [`stop_after_s ${stopS}`, `drain_s ${drainS}`, ...(preStopS > 0 ? [`pre_stop ${preStopS}`] : [])];

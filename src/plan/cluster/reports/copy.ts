@@ -4,7 +4,7 @@ import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/g
 import { controllerConditions } from '#plan/cluster/nodes/node-status.ts';
 import { mergeConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
-import { observedPart } from '#plan/shared/observed-instance.ts';
+import { observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
 
 const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 } as const satisfies Record<
   ServiceInstance['state'],
@@ -18,7 +18,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
   const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   // The controller marked it as unhealthy before it was ever ready.
-  const next = { ...rest, ...seen, ...(isBack && { state: record.state }) };
+  const next = { ...rest, ...seen, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
   return sameJson(next, record) ? record : next;
 }
 

@@ -12,6 +12,7 @@ import {
   extraPortsOf,
   fixedPortsOf,
   type PortsSpec,
+  hasEveryPort,
   healthOf,
   healthOfRevision,
   meshModeOf,
@@ -182,7 +183,7 @@ export function withLocalPorts(instance: ServiceInstance, { mesh }: Pick<Assignm
 /** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
 export function meshOf(
   use: NodeUse,
-  service: Pick<Service, 'name' | 'mesh_mode' | 'upstreams'>,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'stack' | 'upstreams'>,
   meshPort: number | undefined,
   run: Run | undefined,
 ): Assignment['mesh'] {
@@ -202,6 +203,7 @@ export function meshOf(
   return {
     mode: 'agent',
     ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
+    ...(run && hasEveryPort({ ...service, run }) && { every_port: true }),
     ...(hasControl && shared.control !== undefined && { control: shared.control }),
     upstreams,
   };

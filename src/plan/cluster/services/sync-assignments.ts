@@ -1,7 +1,7 @@
 // Updates the assignments of running instances in place if their service changes without a new revision.
 // Guarantees: an assignment that is up to date is not evaluated again until it, its service or its node's address changes.
 import { portsTaken } from '#plan/cluster/placement/ports.ts';
-import { meshModeOf } from '#model/defaults.ts';
+import { hasEveryPort, meshModeOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
 import { endingOf, healthNow, type InstanceSpec, managedAssignment, meshOf, refreshed, specOf, withLocalPorts } from './assignments.ts';
@@ -84,11 +84,12 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
   return true;
 }
 
-/** An instance with host access keeps its probe and its hook, unless its grant covers the new ones. */
-function withinGrant(context: PlanContext, desired: Assignment, { health, pre_stop }: Assignment): Assignment {
+/** An instance with host access keeps its probe, its hook and its open ports, unless its grant covers the new ones. */
+function withinGrant(context: PlanContext, desired: Assignment, { health, mesh, pre_stop }: Assignment): Assignment {
   if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
   const { pre_stop: _hook, ...rest } = desired;
-  return { ...rest, health, ...(pre_stop && { pre_stop }) };
+  const { every_port: _ports, ...sidecar } = desired.mesh;
+  return { ...rest, health, mesh: { ...sidecar, ...(mesh.every_port && { every_port: true }) }, ...(pre_stop && { pre_stop }) };
 }
 
 /** The write of the instance record, if its local ports change with its assignment. */
@@ -125,6 +126,7 @@ function desiredAssignment(
     !avoids &&
     hasDigest &&
     ends &&
+    (record.mesh.every_port ?? false) === (record.run !== undefined && hasEveryPort({ ...service, run: record.run })) &&
     record.drain_s === (service.drain_s ?? 30) &&
     sameJson(record.health, healthNow(service, record))
   )

@@ -223,6 +223,7 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
       return;
     case 'instance':
+      notePorts(tables, parsed.entry.record);
       nest(tables.instances, parsed.entry.record.service, parsed.entry.record.instance_id, parsed.entry);
       return;
     case 'assignment':
@@ -337,6 +338,11 @@ function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, s
   if (naming.has(kind)) tables.nameChanges++;
   const service = kind === 'service' ? ids['name'] : ids['service'];
   if (service !== undefined) tables.touched.set(service, ++tables.changes);
+}
+
+/** Most changes of instances do not concern addresses. The ports of a deleted instance are released by the next full pass. */
+function notePorts(tables: ClusterTables, { instance_id: id, listening_ports: ports, service }: t.ServiceInstance): void {
+  if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
 }
 
 function nest<R>(table: Map<string, Map<string, R>>, outer: string, inner: string, entry: R): void {

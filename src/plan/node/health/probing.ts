@@ -92,6 +92,11 @@ export function misplacedOnHost({ addr, port }: Pick<ProbeTarget, 'addr' | 'port
   return `it listens on ${hostPort(first.address, port)}, not on ${addr}; have it listen there, or on 0.0.0.0`;
 }
 
+/** The ports at which callers reach a container with this address, the lowest first. */
+export function reachablePorts(listeners: readonly Listener[], own: string): number[] {
+  return portsOf(listeners.filter(({ address }) => [own, '0.0.0.0', '::'].includes(address)));
+}
+
 function portsOf(listeners: readonly Listener[]): number[] {
   return [...new Set(listeners.map((one) => one.port))].sort((a, b) => a - b);
 }

@@ -420,3 +420,21 @@ test("a container on the machine's network gets no bridge, and starts only after
   assert.ok(unassigned.includes(`"${name}" goto strangers`) && !unassigned.includes('snat ip to 10.211.0.8'));
   assert.equal(filterProblem(node({}, { cgroups: { known: false, reason: 'old kernel' } }))?.code, 'isolation_off');
 });
+
+test('an internal container starts only while the kernel has its rule', () => {
+  const internal = assignment('web-0', { mesh: { mode: 'none' }, run: { image: 'app:1', internal: true } });
+  const engines = {
+    docker: { known: true, value: [unit('web-0', { state: 'created' })] },
+    process: undefined,
+  } satisfies NodeSnapshot['engines'];
+  const change = { assignments: [internal], engines };
+  const outcome = (snapshot: NodeSnapshot): string | undefined => {
+    const { actions, blocked } = planNode(snapshot);
+    return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
+  };
+  const withRules = (rules = ''): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
+  assert.equal(outcome(withRules(rulesIn(node()))), 'network_pending');
+  assert.equal(outcome(withRules(rulesIn(node({}, {}, change)))), 'starts');
+  const { packetFilter: _none, ...off } = node({}, {}, change);
+  assert.equal(outcome(off), 'internal_open');
+});

@@ -15,7 +15,7 @@ import { sha256Hex } from '#model/digest.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { isConfined, userOf } from '#plan/node/process-users.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
-import { hostPort, needsMesh, networkOf, ownPortOf } from '#plan/node/service-addresses.ts';
+import { containerNetworkOf, hostPort, needsMesh, networkOf, ownPortOf } from '#plan/node/service-addresses.ts';
 import {
   downAfterExits,
   instanceKey,
@@ -28,6 +28,7 @@ import {
 import { cgroupNameOf, type HostService } from './host-network.ts';
 import { confinedEnding, confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
+import { internalRule } from './internal.ts';
 import {
   type FixedPort,
   type LocalCaller,
@@ -147,6 +148,20 @@ export function confinementGate(snapshot: NodeSnapshot, assignment: Assignment):
   return failed ? reasonOf('confinement_off', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
 }
 
+/** Why a container with `run.internal` must not start: without its rule, it would reach other networks. */
+export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  if (!assignment.run?.internal) return undefined;
+  const { packetFilter, waits } = snapshot;
+  if (!packetFilter) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
+  if (!packetFilter.view.known) return reasonOf('internal_open', { problem: packetFilter.view.reason });
+  const network = containerNetworkOf(snapshot, assignment);
+  if (network && network.bridge === undefined) return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
+  const { table, written } = packetFilter.view.value;
+  if (table !== 'absent' && network?.bridge !== undefined && written?.rules.includes(internalRule(network.bridge))) return undefined;
+  const failed = waits.get(packetFilterKey);
+  return failed ? reasonOf('internal_open', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
+}
+
 /** What is open on this node, or does not work. */
 export function filterProblem({
   packetFilter,
@@ -218,11 +233,23 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   const range = rangeOf(packetFilter);
   const portOfService = (service: string): number | undefined =>
     packetFilter.namesPorts.get(meshProcessOf(snapshot.mesh.isolation, service));
+  const internal = new Set([...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])));
   const bridges = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }) => {
     if (bridge === undefined) return [];
     const namesPort = range === undefined ? undefined : portOfService(service);
     const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
-    return [{ bridge, gateway, subnet, ...(ipv6 && { ipv6 }), ...(sidecar && { sidecar }), ...(namesPort !== undefined && { namesPort }) }];
+    const isInternal = internal.has(service);
+    return [
+      {
+        bridge,
+        gateway,
+        subnet,
+        isInternal,
+        ...(ipv6 && { ipv6 }),
+        ...(sidecar && { sidecar }),
+        ...(namesPort !== undefined && { namesPort }),
+      },
+    ];
   });
   const users = ownUsers(snapshot);
   const others = range !== undefined && snapshot.mesh.isolation === 'node' ? portOfService('') : undefined;
@@ -242,6 +269,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     calledPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
     fixedPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
+    exactAddresses: packetFilter.exactAddresses ?? [],
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
     hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
     ...(others !== undefined && { namesPort: others }),
@@ -414,9 +442,9 @@ function hostServicesOf(
 /** Without an address of the service itself, no name leads to it. */
 function extraPortsOf(addresses: ReadonlyMap<string, string>): NamedPort[] {
   return [...addresses].flatMap(([name, to]) => {
-    const { port, service } = parseCalledName(name);
+    const { port, service, udp: isUdp = false } = parseCalledName(name);
     const address = addresses.get(service);
-    return port === undefined || address === undefined ? [] : [{ address, port, to }];
+    return port === undefined || address === undefined ? [] : [{ address, port, to, isUdp }];
   });
 }
 

@@ -7,6 +7,7 @@ import { numberOfAddress } from '#model/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
 import { chosenPortRules, strangerRules, translatedRule } from './chosen-ports.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
+import { internalRules } from './internal.ts';
 
 /** The bridge of a service. */
 export interface FilteredBridge {
@@ -19,6 +20,8 @@ export interface FilteredBridge {
   sidecar?: string;
   /** Where its sidecar accepts connections to virtual addresses, and DNS queries. */
   namesPort?: number;
+  /** Whether its containers reach no other network. */
+  isInternal?: boolean;
 }
 
 /** A port where a sidecar accepts calls of apps. */
@@ -50,6 +53,7 @@ export interface UpstreamPort extends SidecarPort {
 /** An extra port at the virtual address of a service. The sidecar sees only an address: each such port has its own. */
 export interface NamedPort extends SidecarPort {
   to: string;
+  isUdp?: boolean;
 }
 
 /** A service of processes with a user of its own. */
@@ -77,6 +81,8 @@ export interface FilterFacts {
   upstreamPorts?: readonly UpstreamPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
+  /** Virtual addresses that refuse the ports which `extraPorts` does not have. */
+  exactAddresses?: readonly string[];
   /** Services with containers on the machine's network. */
   hostServices?: readonly HostService[];
   /** Port of the sidecar that answers processes without a service. */
@@ -234,13 +240,21 @@ function setsOf(facts: FilterFacts): string[] {
     set('opened_ports6', 'ipv6_addr . inet_service', opened6.map(at)),
     set('port_users', 'uid . ipv4_addr . inet_service', owners(four)),
     set('port_users6', 'uid . ipv6_addr . inet_service', owners(six)),
-    ...(facts.extraPorts.length === 0 ? [] : [extraPortsMap(facts.extraPorts)]),
+    set('exact_addresses', 'ipv4_addr', facts.exactAddresses ?? []),
+    ...portMaps(facts.extraPorts).map(extraPortsMap),
   ];
 }
 
-function extraPortsMap(ports: readonly NamedPort[]): string {
+/** One map for each protocol that has ports. */
+function portMaps(ports: readonly NamedPort[]): { name: string; protocol: string; ports: NamedPort[] }[] {
+  const tcp = { name: 'extra_ports', protocol: 'tcp', ports: ports.filter(({ isUdp }) => !isUdp) };
+  const udp = { name: 'udp_ports', protocol: 'udp', ports: ports.filter(({ isUdp }) => isUdp) };
+  return [tcp, udp].filter((one) => one.ports.length > 0);
+}
+
+function extraPortsMap({ name, ports }: { name: string; ports: readonly NamedPort[] }): string {
   const elements = ports.map(({ address, port, to }) => `${address} . ${port} : ${to}`).sort();
-  return `  map extra_ports { type ipv4_addr . inet_service : ipv4_addr; elements = { ${elements.join(', ')} }; }`;
+  return `  map ${name} { type ipv4_addr . inet_service : ipv4_addr; elements = { ${elements.join(', ')} }; }`;
 }
 
 /**
@@ -331,7 +345,9 @@ function guardedPorts(range: string | undefined): string[] {
 
 function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarUid = agentUid }: FilterFacts): string[] {
   const open = 'ct state established,related accept';
+  const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
   return [
+    ...(internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', internalRules(internal, range))]),
     chain('sources', 'filter hook prerouting priority raw', [
       // A container can't take the address of another service.
       'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
@@ -411,7 +427,9 @@ function nameChains(facts: FilterFacts, range: string): string[] {
   const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
     `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
     `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
-    ...(extraPorts.length === 0 ? [] : [`${from}dnat ip to ip daddr . tcp dport map @extra_ports:${port}`]),
+    ...portMaps(extraPorts).map(({ name, protocol }) => `${from}dnat ip to ip daddr . ${protocol} dport map @${name}:${port}`),
+    // No program can listen at port 0, so the kernel refuses the connection.
+    `${from}ip daddr @exact_addresses meta l4proto tcp dnat to :0`,
     `${from}ip daddr ${range} meta l4proto tcp dnat to :${port}`,
   ];
   const ports = namesPortsOf(facts);

@@ -44,6 +44,8 @@ export interface PacketFilterSnapshot {
   cgroups?: { known: true; value: ReadonlyMap<string, Cgroup> } | { known: false; reason: string };
   /** Virtual addresses by service, and by extra port of a service (`back:9443`). */
   addresses: ReadonlyMap<string, string>;
+  /** Virtual addresses at which only the ports in `addresses` lead to the service. Absent: none. */
+  exactAddresses?: readonly string[];
   /** Port for names of each sidecar process. */
   namesPorts: ReadonlyMap<string, number>;
   /** Whether an operator has removed this node from the cluster. */

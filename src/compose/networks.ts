@@ -1,0 +1,24 @@
+// What the networks of a compose service become: fields of its record.
+import { fieldsOf, isOn, type Part, textOf } from './file/part.ts';
+import { networksOf } from './names.ts';
+import type { Piece, Scope } from './scope.ts';
+
+/** With `network_mode`, a container joins no network. */
+export function networkFieldsOf({ keys, project }: Scope): Piece {
+  const declared = fieldsOf(fieldsOf(project.model).get('networks'));
+  const joined = networksOf(keys);
+  const has = (option: string) => (name: string) => isOn(fieldsOf(declared.get(name)).get(option));
+  const isInternal = !keys.has('network_mode') && joined.every(has('internal'));
+  const names = [...new Set(joined.map((key) => dockerName(key, declared.get(key), project.name)))].sort();
+  const isDefault = project.stack === undefined || names.join() === `${project.stack}_default`;
+  return {
+    ...(!isDefault && { networks: names }),
+    run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal && { internal: true }) },
+  };
+}
+
+function dockerName(key: string, network: Part | undefined, project: string): string {
+  const options = fieldsOf(network);
+  const external = options.get('external');
+  return textOf(options.get('name')) || textOf(fieldsOf(external).get('name')) || (isOn(external) ? key : `${project}_${key}`);
+}

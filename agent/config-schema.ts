@@ -93,6 +93,7 @@ export const schema: ConfigSchema = {
       tunnel: flag,
       usage: flag,
       debug: flag,
+      exec: flag,
       volumes: flag,
     }),
     agent_api: section({ enabled: flag, listen: { ...listenAddress, default: ':9102' } }),

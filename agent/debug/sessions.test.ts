@@ -119,6 +119,20 @@ test('a terminal needs the role operator, a policy that allows it, and an instan
   assert.equal(seen.started, 0);
 });
 
+test('a policy can forbid exec alone; the audit has each exec and cp, without the values of variables', async () => {
+  const anna = await person('anna');
+  const request = { command: ['psql'], exec: { env: ['PASSWORD=secret'], user: 'root' } };
+  policy.exec = false;
+  await assert.rejects(converse(await open(anna), request, streamsWith()), /policy\.exec.*photoncloud-ctl debug web-0/);
+  delete policy.exec;
+  assert.equal(seen.started, 0);
+  await converse(await open(anna), request, streamsWith());
+  await converse(await open(anna), { copy: { action: 'write_file', path: '/etc/x' } }, streamsWith());
+  const commands = seen.reports.map(({ command }) => command);
+  assert.deepEqual(commands, ['exec -u root -e PASSWORD web-0 -- psql', 'cp - web-0:/etc/x']);
+  await waitFor('their removal', () => seen.removed === 2);
+});
+
 test('input, output, sizes and the exit code pass; the audit has the person and the command', async () => {
   const streams = streamsWith('hello');
   const terminal = { columns: 80, rows: 24, type: 'xterm' };

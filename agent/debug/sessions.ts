@@ -1,4 +1,4 @@
-// Terminals beside instances, for people.
+// Terminals in and beside instances, and copies of their files, for people.
 // Guarantees: each is in the audit before it starts anything. What it has started is removed when it ends, also if the client disappears. A
 // client that sends too much, or reads nothing, delays only its own terminal and needs little memory.
 import { once } from 'node:events';
@@ -9,7 +9,14 @@ import { grantChannel } from '#agent/api/channel.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import { type DebugEnd, type DebugRequest, parseDebugChange, parseDebugRequest, type TerminalSize } from '#api/debug-protocol.ts';
+import {
+  type DebugEnd,
+  type DebugRequest,
+  type ExecOptions,
+  parseDebugChange,
+  parseDebugRequest,
+  type TerminalSize,
+} from '#api/debug-protocol.ts';
 import type { DebugReport } from '#api/protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
@@ -18,7 +25,7 @@ import { commandLine } from './command-line.ts';
 
 /** A running container or process of an app. */
 export interface DebugTarget {
-  /** Starts a command beside it. Removes everything if that fails, or if the signal fires before. */
+  /** Starts a command beside or in it. Removes everything if that fails, or if the signal fires before. */
   start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
 }
 
@@ -79,6 +86,11 @@ export class DebugSessions {
       const target = await find(service, instanceId);
       if (!target) return refuse(response, 404, 'not_found', 'the instance does not run on this node');
       await converse(await grantChannel(request), async (asked, signal) => {
+        const forbidden = asked.exec && functionRefusal('exec', client, policy());
+        if (forbidden !== undefined)
+          throw new PhotonError('policy_refused', forbidden, {
+            next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
+          });
         const command = plainText(typed(instanceId, asked)).slice(0, longestLine);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
           throw new PhotonError('api_unreachable', `could not write this to the audit: ${asPhotonError(thrown).explain()}`, {
@@ -95,8 +107,19 @@ export class DebugSessions {
 }
 
 /** The command line that the person could have typed. */
-function typed(instanceId: string, { command, image }: DebugRequest): string {
+function typed(instanceId: string, { command, copy, exec, image }: DebugRequest): string {
+  if (copy)
+    return commandLine(
+      copy.action.startsWith('read') ? ['cp', `${instanceId}:${copy.path}`, '-'] : ['cp', '-', `${instanceId}:${copy.path}`],
+    );
+  if (exec) return commandLine(['exec', ...typedOptions(exec), instanceId, '--', ...(command ?? [])]);
   return commandLine(['debug', instanceId, ...(image === undefined ? [] : ['--image', image]), ...(command ? ['--', ...command] : [])]);
+}
+
+/** Without the values of variables, which may be passwords. */
+function typedOptions({ detach, env = [], user, workdir }: ExecOptions): string[] {
+  const valued = [['-u', user], ['-w', workdir], ...env.map((line) => ['-e', line.split('=')[0]])];
+  return [...(detach ? ['-d'] : []), ...valued.flatMap(([flag = '', value]) => (value === undefined ? [] : [flag, value]))];
 }
 
 /** Connects the client with the command that it requests, until one of them ends. */

@@ -17,6 +17,31 @@ export interface DebugRequest {
   image?: string;
   /** Absent: plain pipes. `type`: the value of TERM. */
   terminal?: TerminalSize & { type: string };
+  /** Runs `command` in the app's own container. */
+  exec?: ExecOptions;
+  /** Copies files, instead of running a command. */
+  copy?: CopyRequest;
+}
+
+/** The defaults are those of the app. */
+export interface ExecOptions {
+  /** Each is `NAME=VALUE`. */
+  env?: string[];
+  user?: string;
+  workdir?: string;
+  /** Ends with 0 as soon as the command has started. */
+  detach?: boolean;
+}
+
+const copyActions = ['read', 'read_target', 'write_file', 'write_directory', 'write_archive'] as const;
+
+/**
+ * `read`: stdout is a tar archive of the path; `read_target` follows a link there. `write_*`: stdout has one line, and then stdin takes the
+ * archive. The line is the name that its first entry must have, or empty if the path is a directory, which gets the entries as they are.
+ */
+export interface CopyRequest {
+  action: (typeof copyActions)[number];
+  path: string;
 }
 
 /** `message`: why there is no exit code. */
@@ -51,12 +76,33 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     (command === undefined || isCommand(command)) &&
     (image === undefined || isText(image, /^[\x21-\x7e]{1,512}$/)) &&
     (terminal === undefined || (size !== undefined && isText(type, /^[\w.+-]{1,64}$/)));
-  if (!isValid) return undefined;
+  const [exec, copy] = [execOf(fields['exec']), copyOf(fields['copy'])];
+  if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
+  if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined))) return undefined;
   return {
+    ...(exec && { exec }),
     ...(command !== undefined && { command }),
     ...(image !== undefined && { image: image as string }),
     ...(size && { terminal: { ...size, type: type as string } }),
   };
+}
+
+const pathPattern = /^[^\0]{1,4096}$/;
+
+function execOf(value: unknown): ExecOptions | undefined {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const { detach = false, env = [], user, workdir } = value as ExecOptions;
+  const isValid =
+    typeof detach === 'boolean' &&
+    Array.isArray(env) &&
+    (env.length === 0 || (isCommand(env) && env.every((line) => line.indexOf('=') > 0))) &&
+    [user, workdir].every((text) => text === undefined || isText(text, pathPattern));
+  return isValid ? { detach, env, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }) } : undefined;
+}
+
+function copyOf(value: unknown): CopyRequest | undefined {
+  const { action, path } = Object(value) as CopyRequest;
+  return copyActions.includes(action) && isText(path, pathPattern) ? { action, path } : undefined;
 }
 
 /** A later text of the client; undefined if it is none. */

@@ -40,6 +40,9 @@ import { addPutCommand } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
+import { addCopyCommand } from './commands/cp/index.ts';
+import { addExecCommand, separateCommand } from './commands/exec.ts';
+import { addRunCommand } from './commands/run.ts';
 import { addScaleCommand } from './commands/scale.ts';
 import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
@@ -210,6 +213,9 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addTopCommand(program, action);
   addVolumeCommands(program, action);
   addDebugCommand(program, action, host);
+  addExecCommand(program, action, host);
+  addCopyCommand(program, action, host.streams);
+  addRunCommand(program, action, host.env);
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
   addInitCommand(program, action, host.env);
@@ -234,9 +240,10 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
 /** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */
 export async function execute(host: Host, open: Open): Promise<number> {
   let code: number = exitCodes.done;
-  await build(host, open, (ran) => {
+  const program = build(host, open, (ran) => {
     code = ran;
-  }).parseAsync(host.args, { from: 'user' });
+  });
+  await program.parseAsync(separateCommand(program, host.args), { from: 'user' });
   return code;
 }
 

@@ -1811,9 +1811,13 @@ export interface NodePolicy {
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent.
+   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
+  /**
+   * Whether people may run commands in the containers of apps through the agent.
+   */
+  exec?: boolean;
   /**
    * Whether people may delete volumes through the agent.
    */
@@ -1983,9 +1987,13 @@ export interface NodePolicy1 {
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent.
+   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
+  /**
+   * Whether people may run commands in the containers of apps through the agent.
+   */
+  exec?: boolean;
   /**
    * Whether people may delete volumes through the agent.
    */
@@ -2946,9 +2954,13 @@ export interface NodePolicy2 {
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent.
+   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
+  /**
+   * Whether people may run commands in the containers of apps through the agent.
+   */
+  exec?: boolean;
   /**
    * Whether people may delete volumes through the agent.
    */

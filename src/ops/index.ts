@@ -29,6 +29,7 @@ export { waitGone, waitServices } from './wait/services.ts';
 
 // Jobs and stacks
 export { listJobs, listRuns } from './jobs/list.ts';
+export { runOnce } from './jobs/one-off.ts';
 export { followJobOutput, readJobOutput } from './jobs/output.ts';
 export { runJob, stopRun, waitRun } from './jobs/runs.ts';
 export { restartStack, rollbackStack, selectServices, startStack, stopStack } from './stacks/control.ts';
@@ -54,7 +55,7 @@ export { explainPolicy } from './policies/explain.ts';
 export { suggestMissingPolicies } from './policies/suggestions.ts';
 
 // Through agents
-export { findDebugInstance } from './agents/debug.ts';
+export { findDebugInstance, findRunningInstances } from './agents/debug.ts';
 export { readFailedOutput, readLastOutput } from './agents/logs/last-output.ts';
 export { readLogs } from './agents/logs/read.ts';
 export { findTunnelDestination } from './agents/tunnels.ts';

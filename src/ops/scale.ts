@@ -15,10 +15,9 @@ export async function scaleServices(context: OpContext, { replicas }: { replicas
 }
 
 function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
-  if (!service.run || service.kind === 'job')
-    throw new PhotonError('invalid_argument', `has no replicas, because it ${service.run ? 'is a job' : 'has no run'}`, {
-      where: `service/${service.name}`,
-    });
+  const reasons = { 'has no run': !service.run, 'is a job': service.kind === 'job', 'has mode: global': service.mode === 'global' };
+  const [why] = Object.entries(reasons).find(([, holds]) => holds) ?? [];
+  if (why) throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, { where: `service/${service.name}` });
   if (service.mode === 'global')
     throw new PhotonError('invalid_argument', 'has no replicas, because its mode is global', {
       where: `service/${service.name}`,

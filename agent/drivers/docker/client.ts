@@ -8,7 +8,7 @@ const apiVersion = 'v1.41';
 
 /**
  * Families of the API, as proxies of the Docker socket name them, with their methods. Tests refuse all other requests, and compare this list
- * with docs/settings.md, where operators find it.
+ * with docs/settings.md, where operators find it. Not EXEC: only a person's command uses it, and a proxy may deny it.
  */
 export const usedApi: Readonly<Record<string, readonly string[]>> = {
   CONTAINERS: ['GET', 'POST', 'DELETE'],
@@ -60,9 +60,9 @@ export function dockerClient({ socketPath, timeout, version = apiVersion }: Clie
       done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
     });
   const build = modem.buildRequest.bind(modem);
-  // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body.
+  // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body. Only EXEC needs one.
   modem.buildRequest = (request, context, body, done) =>
-    context.hijack
+    context.hijack && context.openStdin
       ? build({ ...request, maxRedirects: 0, headers: attachHeaders }, { ...context, openStdin: false }, undefined, done)
       : build({ ...request, maxRedirects: 0 }, context, body, done);
   return docker;

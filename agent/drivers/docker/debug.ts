@@ -1,16 +1,18 @@
 // Containers beside those of apps, for people.
 // Guarantees: changes only containers with this node's debug label. Each is removed after its use, also by the next agent, and as soon as the
-// engine answers. Uses attach, not exec.
+// engine answers. Only `exec` and `cp` use Docker's EXEC.
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
+import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
+import { outputOf, startCopy, startExec } from './exec.ts';
+import { copyCommand } from '#agent/debug/copy-command.ts';
+import { PhotonError } from '#model/errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
 import { containerName } from '#model/unit-names.ts';
-import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
-import { FrameSplitter } from '#plan/logs/docker-frames.ts';
+import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { Clock, ContainerEngine, Log, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
@@ -84,13 +86,33 @@ export class DebugContainers {
     }
   }
 
-  async #start({ id: target, labels }: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
-    const { clusterId, engine, image: usual, nodeId, policy } = this.#options;
-    const { command, image = usual, terminal } = request;
+  async #start(unit: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
+    const { clock, image, policy } = this.#options;
+    const { id, labels } = unit;
     const app = await this.#docker
-      .getContainer(target)
+      .getContainer(id)
       .inspect()
       .catch((thrown: unknown) => Promise.reject(engineError(thrown, `inspect the container of ${labels.instance}`)));
+    const { copy, exec } = request;
+    if (!copy && !exec) return this.#startBeside(unit, app, request, signal);
+    const { exec: mayExec, host_access: ceiling } = policy.rules();
+    const refusal = ceiling && policyRefusal({ host_access: ceiling }, { run: debugRunOf(image, app) });
+    if (refusal) throw refused(refusal);
+    const inside = { container: this.#stream.getContainer(id), instance: labels.instance, clock, signal };
+    if (!copy) return startExec(inside, request);
+    const run = mayExec === false ? undefined : await startCopy(inside, copy, app.HostConfig);
+    if (run) return run;
+    // There, /proc/1/root is not the app's root directory.
+    if (app.HostConfig.PidMode)
+      throw new PhotonError('unsupported', 'for an app with run.pid, cp needs EXEC, and sh and tar in its image', {
+        next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
+      });
+    return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);
+  }
+
+  async #startBeside({ id: target, labels }: Unit, app: DebugSpec['app'], request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
+    const { clusterId, engine, image: usual, nodeId, policy } = this.#options;
+    const { command, image = usual, terminal } = request;
     const refusal = policyRefusal(policy.rules(), { run: debugRunOf(image, app) });
     if (refusal) throw refused(refusal);
     const { digest } = await engine.images.ensure(image, signal);
@@ -125,13 +147,7 @@ export class DebugContainers {
     if (terminal) await resize(terminal);
     return {
       input: socket,
-      output: async (send) => {
-        const frames = new FrameSplitter();
-        for await (const chunk of socket as AsyncIterable<Buffer>) {
-          const parts = terminal ? [{ stream: outputStreams.stdout, bytes: chunk }] : frames.push(chunk);
-          for (const { bytes, stream } of parts) await send(stream, bytes);
-        }
-      },
+      output: outputOf(socket, terminal !== undefined),
       resize,
       exitCode: async () => ((await attached.wait()) as { StatusCode: number }).StatusCode,
     };

@@ -11,6 +11,7 @@ import type { ObservedProcess } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
 import { commandLine } from '#agent/debug/command-line.ts';
+import { copyCommand } from '#agent/debug/copy-command.ts';
 import type { DebugRun, DebugTarget } from '#agent/debug/sessions.ts';
 
 const resizeTimeoutMs = 15_000;
@@ -23,7 +24,11 @@ export async function findProcess(starter: LocalStarter, service: string, instan
 }
 
 async function startBeside(starter: LocalStarter, app: ObservedProcess, request: DebugRequest): Promise<DebugRun> {
-  const { command = shell, image, terminal } = request;
+  const { copy, command = copy ? copyCommand(copy, '') : shell, exec = {}, image, terminal } = request;
+  if (exec.detach || exec.env?.length || exec.user !== undefined || exec.workdir !== undefined)
+    throw new PhotonError('invalid_argument', 'the instance runs as a process, and -d, -e, -u and -w are only for containers', {
+      next: 'Leave them out',
+    });
   if (image !== undefined)
     throw new PhotonError('invalid_argument', 'the instance runs as a process, and an image is only for containers', {
       next: 'Leave out --image',

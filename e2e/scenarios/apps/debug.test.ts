@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
 import { stripVTControlCharacters } from 'node:util';
@@ -49,6 +51,14 @@ test('a command beside a process gets the input, and its exit code is that of ph
   assert.deepEqual([refused.code, /write -- before it/.test(refused.stderr)], [2, true], refused.stderr);
   const { code, stderr } = await cluster.ctl(['debug', 'web', '--image', 'busybox']);
   assert.deepEqual([code, /an image is only for containers/.test(stderr)], [1, true], stderr);
+});
+
+test('exec and cp work for a process too', async () => {
+  assert.deepEqual(await cluster.ctl(['exec', 'web', 'sh', '-c', script], 'input'), expected);
+  assert.match((await cluster.ctl(['exec', '-u', 'root', 'web', 'id'])).stderr, /only for containers/);
+  const copy = join(cluster.dir, 'passwd');
+  assert.deepEqual(await cluster.ctl(['cp', 'web:/etc/passwd', copy]), { code: 0, stdout: '', stderr: '' });
+  assert.deepEqual(readFileSync(copy), readFileSync('/etc/passwd'));
 });
 
 test('in a terminal, a shell gets keys and the size, and passes its exit code', async () => {

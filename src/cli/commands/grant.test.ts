@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Grant, Service } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
@@ -280,13 +280,13 @@ test('an instance that is registered at loopback needs each of its ports', async
 test('a stack asks once for all its services, before it writes one', async () => {
   const context = await cluster();
   const file = join(directory, 'compose.yaml');
-  const services = 'setup: { image: setup }, web: { image: web, expose: [80], privileged: true, tty: true, ';
+  const services = 'setup: { image: setup }, web: { image: web, expose: [80], privileged: true, oom_score_adj: 1, ';
   writeFileSync(file, `services: { ${services}depends_on: { setup: { condition: service_completed_successfully } } } }`);
   const deploy = (...flags: string[]) => run(context, ['stack', 'deploy', 'shop', '-f', file, ...flags]);
   await expect(deploy('--dry-run'), 0, /service\/shop-web asks for access to the machine:\n {2}- a privileged container/);
   await refused(context, deploy, /a privileged container: full control of the machine/);
   const text = await expect(deploy(allow), 0, /grant\/shop-web created/);
-  assert.equal(text.match(/tty is ignored/g)?.length, 1);
+  assert.equal(text.match(/oom_score_adj is ignored/g)?.length, 1);
   await expect(run(context, ['stack', 'delete', 'shop', '--force']), 0);
   assert.equal(await grantIn(context, 'shop-web'), null);
 });
@@ -388,4 +388,30 @@ test('two operators grant unrelated services at the same time', async () => {
       context.printed.err,
     );
   }
+});
+
+test('run needs a grant of its own: a deployer gets no access by it, and an interrupted one leaves no record', async () => {
+  const context = await cluster();
+  const data = withRun({ volumes: [socket, { source: 'data', target: '/data' }] });
+  await apply(context, [data], allow);
+  await putAs(context, keyOf('demo', 'service', 'plain'), withRun({ volumes: [{ source: 'data', target: '/data' }] }, plain));
+  const keys = async (): Promise<string[]> => {
+    const lists = await Promise.all((['service', 'grant'] as const).map((kind) => context.store.list(prefixOf('demo', kind))));
+    return lists.flatMap(({ kvs }) => kvs.map(({ key }) => key));
+  };
+  const before = await keys();
+  const interrupted = { ...context, signal: AbortSignal.abort() };
+  const audit = async (): Promise<string> => (await run(context, ['audit', 'list']))[1];
+  for (const service of ['web', 'plain']) {
+    const [code, text] = await settle(context, run(deployerOf(interrupted), ['run', allow, service, 'evil']));
+    assert.deepEqual([code, /asks for access/.test(text)], [2, true], text);
+  }
+  assert.doesNotMatch(await audit(), /-run-/);
+  await run(context, ['delete', 'service', 'plain']);
+  assert.equal((await settle(context, run(interrupted, ['run', allow, 'web', 'id'])))[0], 130);
+  assert.match(await audit(), /grant\/web-run-/);
+  assert.deepEqual(
+    await keys(),
+    before.filter((key) => !key.endsWith('/plain')),
+  );
 });

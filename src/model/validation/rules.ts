@@ -110,7 +110,8 @@ function checkExtraPorts(service: Service, refuse: Refuse): void {
   refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
 }
 
-const serviceOnly = [
+/** The fields that a job does not have. */
+export const serviceOnly = [
   'mode',
   'replicas',
   'stopped',

@@ -1,4 +1,5 @@
 // Opens a terminal beside an app, through the agent of its node. The caller speaks `src/api/debug-protocol.ts` on the channel.
+import { desiredOf } from '#model/defaults.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
@@ -13,6 +14,23 @@ export async function findDebugInstance(context: OpContext, { subject }: { subje
   if (first && records.length === 1) return { service: first.service, instance_id: first.instance_id, node_id: first.node_id };
   throw new PhotonError('invalid_argument', `${subject} has ${records.length} instances`, {
     expected: `one of ${records.map(({ instance_id: id }) => id).join(', ')}`,
+  });
+}
+
+/** The instances of a service that are not ending, by slot, or one instance. `index`: only those of this replica, from 1. Throws `not_found`. */
+export async function findRunningInstances(
+  context: OpContext,
+  { index, subject }: { subject: string; index?: number | undefined },
+): Promise<[PlacedInstance, ...PlacedInstance[]]> {
+  const { found, one: isInstance } = await findRecords(context, 'instance', parseIds('instance', subject));
+  const [first, ...others] = found
+    .flatMap((one) => (one.ok && one.kind === 'instance' ? [one.entry.record] : []))
+    .filter((record) => (isInstance || desiredOf(record) === 'running') && (index === undefined || record.slot === index - 1))
+    .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0) || Number(b.state === 'ready') - Number(a.state === 'ready'))
+    .map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));
+  if (first) return [first, ...others];
+  throw new PhotonError('not_found', `${subject} has no running ${index === undefined ? 'instance' : `replica ${index}`}`, {
+    next: `To see why: photoncloud-ctl why ${subject}`,
   });
 }
 

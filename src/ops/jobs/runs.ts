@@ -20,7 +20,7 @@ import { isOver, runProgress } from './progress.ts';
 export type RunDocument = JobRun & { kind: string; mod_revision: number };
 
 /** The longest possible delay of a timer. */
-const forEverMs = 2 ** 31 - 1;
+export const forEverMs = 2 ** 31 - 1;
 
 /**
  * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, and `unsupported` if the service is not

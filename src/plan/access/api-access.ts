@@ -13,6 +13,8 @@ const functions = {
   tunnel: { rule: 'tunnel', role: 'operator' },
   usage: { rule: 'usage', role: 'viewer' },
   debug: { rule: 'debug', role: 'operator' },
+  /** It uses the channel of `debug`, so it needs that too. */
+  exec: { rule: 'exec', role: 'operator' },
   /** To delete one. */
   volumes: { rule: 'volumes', role: 'operator' },
 } as const satisfies Record<string, { rule: keyof NodePolicy; role: PersonRole }>;

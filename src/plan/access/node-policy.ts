@@ -40,6 +40,7 @@ const rules: Rules = {
   tunnel: () => undefined,
   usage: () => undefined,
   debug: () => undefined,
+  exec: () => undefined,
   volumes: () => undefined,
   low_ports: (isAllowed, _run, request) => {
     const low = isAllowed ? undefined : hostPortsOf(request).find((port) => port < lowestOpenPort);

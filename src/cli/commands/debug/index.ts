@@ -6,6 +6,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
+import type { PlacedInstance } from '#ops/agents/context.ts';
 import { findDebugInstance, withDebugChannel } from '#ops/agents/debug.ts';
 import { type Action, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -27,17 +28,20 @@ export function addDebugCommand(program: Command, action: Action, { env, streams
     .showHelpAfterError('(if COMMAND has options, write -- before it: photoncloud-ctl debug INSTANCE -- ls -l)')
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
     .action(
-      onService(action)((context, instance, command, { image }) => {
+      onService(action)(async (context, subject, command, { image }) => {
         const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
-        const isTerminal = streams.stdin.isTTY === true && streams.stdout.isTTY === true;
-        const terminal = { ...sizeOf(streams), type: env['TERM'] || 'xterm' };
-        return debug(context, instance, { ...request, ...(isTerminal && { terminal }) }, streams);
+        return attach(context, await findDebugInstance(context, { subject }), { ...request, ...terminalOf(streams, env) }, streams);
       }),
     );
 }
 
-async function debug(context: Context, subject: string, request: DebugRequest, streams: Streams): Promise<number> {
-  const instance = await findDebugInstance(context, { subject });
+/** Requests a terminal if input and output are one. */
+export function terminalOf(streams: Streams, env: Environment): Pick<DebugRequest, 'terminal'> {
+  return streams.stdin.isTTY && streams.stdout.isTTY ? { terminal: { ...sizeOf(streams), type: env['TERM'] || 'xterm' } } : {};
+}
+
+/** Runs a command for the person, and returns its exit code. */
+export async function attach(context: Context, instance: PlacedInstance, request: DebugRequest, streams: Streams): Promise<number> {
   const code = await withDebugChannel(context, instance, (channel) => converse(channel, request, streams));
   if (code !== undefined) return code;
   if (context.signal.aborted) return exitCodes.interrupted;

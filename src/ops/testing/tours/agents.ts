@@ -18,6 +18,7 @@ export const tour: Tour = async (ops, cluster) => {
 
   const instance = await ops.findDebugInstance(context, { subject: 'web' });
   assert.deepEqual(instance, { service: 'web', instance_id: 'web-n1', node_id: 'n1' });
+  assert.deepEqual(await ops.findRunningInstances(context, { subject: 'web' }), [instance]);
   assert.deepEqual(await ops.findTunnelDestination(context, { subject: 'web', ports: [{}] }), { service: 'web', service_port: 80 });
 
   const { events } = await collect(ops.readLogs(context, { subjects: ['web'] }));

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { revisionOf } from '#model/digest.ts';
 import { keyOf } from '#model/keys.ts';
-import { collect, putAs } from '#ops/testing/context.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
@@ -17,4 +18,6 @@ export const tour: Tour = async (ops, context) => {
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])
     assert.equal((await collect(operation(context, { stack }))).result[0]?.changed, true);
   assert.equal((await collect(ops.rollbackStack(context, { stack }))).result[0]?.target.revision, revision);
+  const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };
+  assert.equal((await settle(context, collect(ops.runOnce(interrupted, { service: name, id: 'a1', command: ['id'] })))).result, undefined);
 };

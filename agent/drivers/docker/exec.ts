@@ -1,0 +1,106 @@
+// Commands in the containers of apps, for people. The only use of Docker's EXEC.
+// Docker cannot end such a command: if the person disappears, it only sees the end of its input.
+import { type Duplex, Writable } from 'node:stream';
+import type Docker from 'dockerode';
+import { copyCommand, copyProbe } from '#agent/debug/copy-command.ts';
+import type { DebugRun } from '#agent/debug/sessions.ts';
+import { type CopyRequest, type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import { FrameSplitter } from '#plan/logs/docker-frames.ts';
+import type { Clock } from '#platform/ports.ts';
+import { engineError, refusalOf } from './errors.ts';
+
+/** A running container. */
+export interface ExecTarget {
+  /** Its client has no time limit. */
+  container: Docker.Container;
+  instance: string;
+  clock: Clock;
+  /** Closes the connection to the command. */
+  signal: AbortSignal;
+}
+
+const exit = { tries: 100, everyMs: 50 };
+
+/** The output on a connection that the engine has attached to a command. */
+export function outputOf(socket: Duplex, isTerminal: boolean): DebugRun['output'] {
+  return async (send) => {
+    const frames = new FrameSplitter();
+    for await (const chunk of socket as AsyncIterable<Buffer>) {
+      const parts = isTerminal ? [{ stream: outputStreams.stdout, bytes: chunk }] : frames.push(chunk);
+      for (const { bytes, stream } of parts) await send(stream, bytes);
+    }
+  };
+}
+
+/** Throws `policy_refused` if a proxy of the Docker socket refuses it, and engine_*. */
+export function startExec(target: ExecTarget, request: DebugRequest): Promise<DebugRun> {
+  return attach(target, request).catch((thrown: unknown) => {
+    const doing = `run a command in ${target.instance}`;
+    if (!refusalOf(thrown, doing)) throw engineError(thrown, doing);
+    throw new PhotonError('policy_refused', `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`, {
+      next: `Open a shell beside the app instead: photoncloud-ctl debug ${target.instance}`,
+      cause: thrown,
+    });
+  });
+}
+
+async function attach({ clock, container, signal }: ExecTarget, { command = [], exec = {}, terminal }: DebugRequest): Promise<DebugRun> {
+  const { detach = false, env = [], user = '', workdir = '' } = exec;
+  const tty = terminal !== undefined;
+  const created = await container.exec({
+    Cmd: command,
+    Env: [...(terminal ? [`TERM=${terminal.type}`] : []), ...env],
+    User: user,
+    WorkingDir: workdir,
+    Tty: tty,
+    AttachStdin: !detach,
+    AttachStdout: !detach,
+    AttachStderr: !detach,
+  });
+  // As `_body`, the client does not repeat the options in the query.
+  const options = { hijack: !detach, _query: {}, _body: { Detach: detach, Tty: tty } };
+  const socket = await created.start(options);
+  socket.on('error', () => undefined);
+  if (signal.aborted) socket.destroy();
+  signal.addEventListener('abort', () => socket.destroy(), { once: true });
+  const resize = async ({ columns, rows }: TerminalSize): Promise<void> => {
+    await created.resize({ h: rows, w: columns }).catch(() => undefined);
+  };
+  if (terminal) await resize(terminal);
+  return {
+    input: detach ? discard() : socket,
+    output: outputOf(socket, tty),
+    resize,
+    exitCode: async () => (detach ? 0 : exitCodeOf(created, clock)),
+    remove: () => Promise.resolve(void socket.destroy()),
+  };
+}
+
+function discard(): Writable {
+  return new Writable({ write: (_bytes, _encoding, done) => done() });
+}
+
+/** The engine may close the output before it has noted the exit code. */
+async function exitCodeOf(exec: Docker.Exec, clock: Clock): Promise<number> {
+  for (let tries = 0; tries < exit.tries; tries++) {
+    const { ExitCode: code, Running: isRunning } = await exec.inspect();
+    if (!isRunning && code !== null) return code;
+    await clock.sleep(exit.everyMs);
+  }
+  throw new PhotonError('engine_failed', 'Docker has closed the connection to the command, which still runs');
+}
+
+/** Undefined if the image lacks the programs for it, or a proxy denies EXEC. */
+export async function startCopy(target: ExecTarget, copy: CopyRequest, host: Docker.HostConfig): Promise<DebugRun | undefined> {
+  // Without this capability, the app's own user can use more of its files than root.
+  const isRoot = host.Privileged === true || ((host.CapAdd ?? []) as string[]).some((name) => /(DAC_OVERRIDE|^ALL)$/.test(name));
+  // The container's values could make root load a file that the app has written.
+  const exec = { ...(isRoot && { user: '0:0' }), workdir: '/', env: ['LD_PRELOAD=', 'LD_LIBRARY_PATH=', 'TAR_OPTIONS='] };
+  const probe = await startExec(target, { command: copyProbe, exec }).catch((thrown: PhotonError) => {
+    if (thrown.code !== 'policy_refused') throw thrown;
+  });
+  if (!probe) return undefined;
+  await probe.output(() => Promise.resolve());
+  return (await probe.exitCode()) === 0 ? startExec(target, { command: copyCommand(copy, ''), exec }) : undefined;
+}

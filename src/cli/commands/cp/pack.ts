@@ -1,0 +1,41 @@
+// Reads a file or a directory of this machine as an archive. Follows no link.
+import { createReadStream } from 'node:fs';
+import { lstat, readdir, readlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import tar, { type Pack } from 'tar-stream';
+import { PhotonError } from '#model/errors.ts';
+import type { UnpackOptions } from './unpack.ts';
+
+/** The library writes a wrong size from here on. */
+const tooLarge = 8 ** 11;
+
+/** `name`: of `path` in the archive; empty for only the content of a directory. Throws the errors of the file system. */
+export async function pack(path: string, name: string, target: Writable, skip: UnpackOptions['skip']): Promise<void> {
+  const archive = tar.pack();
+  const fill = async (): Promise<void> => {
+    await add(archive, path, name, skip);
+    archive.finalize();
+  };
+  await Promise.all([pipeline(archive, target), fill()]);
+}
+
+async function add(archive: Pack, path: string, name: string, skip: UnpackOptions['skip']): Promise<void> {
+  const stats = await lstat(path);
+  const header = { name, mode: stats.mode & 0o7777, mtime: stats.mtime };
+  if (stats.isDirectory()) {
+    if (name !== '') archive.entry({ ...header, type: 'directory' });
+    for (const one of await readdir(path)) await add(archive, join(path, one), join(name, one), skip);
+  } else if (stats.isSymbolicLink()) archive.entry({ ...header, type: 'symlink', linkname: await readlink(path) });
+  else if (!stats.isFile()) skip(path, 'it is no file, directory or link');
+  else if (stats.size >= tooLarge)
+    throw new PhotonError('unsupported', `${path} has 8 GiB or more`, {
+      next: 'Send it as an archive: tar -cf - FILE | photoncloud-ctl cp - SERVICE:DIRECTORY',
+    });
+  else {
+    const { promise: written, reject, resolve } = Promise.withResolvers<void>();
+    const entry = archive.entry({ ...header, type: 'file', size: stats.size }, (error) => (error ? reject(error) : resolve()));
+    await Promise.all([pipeline(createReadStream(path), entry), written]);
+  }
+}

@@ -1,0 +1,135 @@
+// Writes the archive of a hostile container to this machine.
+// Guarantees: changes nothing outside of the target. Follows no link below it, and creates none that leads out of it, so that a later copy
+// is safe too. Creates no device and no setuid program. A file is replaced only by a complete one.
+import { randomBytes } from 'node:crypto';
+import { chmod, link, lstat, mkdir, open, rename, rm, symlink, utimes } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { PassThrough, type Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import tar, { type Header } from 'tar-stream';
+import { PhotonError } from '#model/errors.ts';
+
+/** `targetOf`: the path for the first entry, below which all others are. `skip` gets each entry that is left out, and why. */
+export interface UnpackOptions {
+  targetOf: (isDirectory: boolean) => Promise<string>;
+  skip: (name: string, why: string) => void;
+}
+
+/** Does not destroy `archive` if it fails. Throws `process_failed` for an unsafe or incomplete archive, and the errors of the file system. */
+export async function unpack(archive: Readable, options: UnpackOptions): Promise<void> {
+  const over = new AbortController();
+  const tree = new Tree(options, over.signal);
+  const entries = tar.extract();
+  let adding = Promise.resolve();
+  try {
+    await new Promise<void>((resolve, reject) => {
+      entries.on('entry', (header: Header, content: Readable, proceed: () => void) => {
+        adding = tree.add(header, content).then(proceed, reject);
+      });
+      entries.on('error', ({ message }) => reject(refused(message))).on('finish', resolve);
+      archive.pipe(entries);
+    });
+  } finally {
+    archive.unpipe(entries);
+    over.abort();
+    entries.destroy();
+    await adding;
+  }
+  await tree.finish();
+}
+
+function refused(why: string): PhotonError {
+  return new PhotonError('process_failed', `the container sent an invalid archive: ${why}`);
+}
+
+const partsOf = (name: string): string[] => name.split('/').filter((part) => part !== '' && part !== '.');
+
+class Tree {
+  readonly #options: UnpackOptions;
+  readonly #signal: AbortSignal;
+  #root: { parts: string[]; path: string } | undefined;
+  /** Real directories, which no entry can replace. */
+  readonly #directories = new Set<string>();
+  readonly #created: [path: string, header: Header][] = [];
+
+  constructor(options: UnpackOptions, signal: AbortSignal) {
+    this.#signal = signal;
+    this.#options = options;
+  }
+
+  async add(header: Header, content: Readable): Promise<void> {
+    const { name, type } = header;
+    const isFirst = !this.#root;
+    this.#root ??= { parts: partsOf(name), path: await this.#options.targetOf(type === 'directory') };
+    const path = isFirst ? this.#root.path : this.#pathOf(name);
+    if (type === 'file') return replace(path, (temporary) => writeFile(temporary, header, content, this.#signal));
+    content.resume();
+    const target = header.linkname ?? '';
+    if (type === 'directory') return this.#addDirectory(path, header);
+    if (type === 'link') return this.#addHardLink(path, this.#pathOf(target), name);
+    if (type !== 'symlink') return this.#options.skip(name, 'it is no file, directory or link');
+    if (staysInside(target, partsOf(name).length - this.#root.parts.length - 1))
+      return replace(path, (temporary) => symlink(target, temporary));
+    this.#options.skip(name, `it is a link to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`);
+  }
+
+  /** Last, because a directory may be read-only. */
+  async finish(): Promise<void> {
+    if (!this.#root) throw refused('it is empty');
+    for (const [path, header] of this.#created.toReversed()) await setAttributes(path, header);
+  }
+
+  #pathOf(name: string): string {
+    const { parts: first = [], path: root = '' } = this.#root ?? {};
+    const parts = partsOf(name);
+    const path = join(root, ...parts.slice(first.length));
+    const isBelow = parts.length > first.length && first.every((part, at) => part === parts[at]) && !parts.includes('..');
+    if (isBelow && this.#directories.has(dirname(path))) return path;
+    throw refused(`${JSON.stringify(name)} is in none of its directories`);
+  }
+
+  async #addDirectory(path: string, header: Header): Promise<void> {
+    if (!(await lstat(path).catch(() => undefined))?.isDirectory()) {
+      await mkdir(path, { mode: 0o700 });
+      this.#created.push([path, header]);
+    }
+    this.#directories.add(path);
+  }
+
+  /** A symbolic link would lead elsewhere from another directory. */
+  async #addHardLink(path: string, existing: string, name: string): Promise<void> {
+    if ((await lstat(existing).catch(() => undefined))?.isFile()) return replace(path, (temporary) => link(existing, temporary));
+    this.#options.skip(name, 'it is a hard link to no regular file');
+  }
+}
+
+/** `depth`: the directories between the target and the link. A `..` after a name counts as outside: that name may be a link. */
+function staysInside(target: string, depth: number): boolean {
+  const parts = partsOf(target);
+  const ups = parts.lastIndexOf('..') + 1;
+  return !target.startsWith('/') && ups <= depth && parts.slice(0, ups).every((part) => part === '..');
+}
+
+/** A rename follows no link, and fails for a directory. */
+async function replace(path: string, create: (temporary: string) => Promise<void>): Promise<void> {
+  const temporary = join(dirname(path), `.photoncloud-${randomBytes(6).toString('hex')}`);
+  try {
+    await create(temporary);
+    await rename(temporary, path);
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}
+
+async function writeFile(path: string, header: Header, content: Readable, signal: AbortSignal): Promise<void> {
+  // The library never ends the content of an incomplete archive.
+  const copied = content.pipe(new PassThrough());
+  await pipeline(copied, (await open(path, 'wx', 0o600)).createWriteStream(), { signal });
+  await setAttributes(path, header);
+}
+
+/** Other users of this machine may not write. */
+async function setAttributes(path: string, { mode, mtime }: Header): Promise<void> {
+  await utimes(path, mtime, mtime);
+  await chmod(path, mode & 0o775);
+}

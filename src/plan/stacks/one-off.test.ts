@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
+import { validateRecord } from '#model/validation/validate.ts';
+import { type OneOff, oneOffJob, oneOffPolicies } from './one-off.ts';
+
+const kept = { image: 'web:1', env: { A: '1' }, volumes: [{ source: 'data', target: '/data' }] };
+const web: Service & { run: Run } = {
+  name: 'shop-web',
+  stack: 'shop',
+  aliases: ['www'],
+  protocol: 'http',
+  ports: { http: 80 },
+  extra_ports: [{ port: 81, host_port: 8081 }],
+  udp_ports: [53],
+  mode: 'global',
+  stopped: true,
+  routes: [{ host: 'shop.example' }],
+  health: { type: 'http' },
+  after: ['shop-setup'],
+  after_started: ['shop-db'],
+  run: { ...kept, command: ['entry'], args: ['serve'], host_port: 8080, restart_policy: 'on-failure' },
+};
+const jobOf = (request: Partial<OneOff>, service = web, image?: string): Service =>
+  oneOffJob(service, { id: 'a1', command: [], ...request }, image);
+
+test('the job is valid, has the image, variables and volumes of its service, and none of its ports and names', () => {
+  const image = `web@sha256:${'1'.repeat(64)}`;
+  const job = jobOf({ command: ['migrate'], env: { B: '2' }, noDeps: true }, web, image);
+  assert.deepEqual(job, {
+    name: 'shop-web-run-a1',
+    stack: 'shop',
+    kind: 'job',
+    protocol: 'tcp',
+    ports: {},
+    job: { retries: 0 },
+    run: { ...kept, image, env: { A: '1', B: '2' }, command: ['entry'], args: ['migrate'] },
+  });
+  const waiting = jobOf({}, { ...web, name: `shop-${'a'.repeat(58)}` });
+  assert.deepEqual([waiting.after, waiting.after_started], [web.after, web.after_started]);
+  for (const one of [job, waiting]) assert.ok(validateRecord('service', one, { unknownFields: 'refuse' }).ok);
+});
+
+test('an entrypoint replaces the arguments too, and a command replaces the program of a process', () => {
+  const process = { ...web, run: { driver: 'process' as const, command: ['serve'], args: ['-v'] } };
+  const jobs = [jobOf({}), jobOf({ entrypoint: ['sh'] }), jobOf({ entrypoint: [], command: ['id'] }), jobOf({ command: ['id'] }, process)];
+  assert.deepEqual(
+    jobs.map(({ run }) => [run?.command, run?.args]),
+    [
+      [['entry'], ['serve']],
+      [['sh'], undefined],
+      [['id'], undefined],
+      [['id'], undefined],
+    ],
+  );
+});
+
+test('the job gets the policies for the calls of its service, also those that deny', () => {
+  const policy = (source: string, target: string, access: 'allow' | 'deny'): MTLSPolicy => {
+    return { policy_id: target, environment: 'prod', source_service: source, target_service: target, access };
+  };
+  const all = [policy('shop-web', 'db', 'allow'), policy('shop-web', 'vault', 'deny'), policy('other', 'shop-web', 'allow')];
+  assert.deepEqual(oneOffPolicies(web, jobOf({}), all), [
+    { ...policy('shop-web-run-a1', 'db', 'allow'), policy_id: 'shop-web-run-a1-0' },
+    { ...policy('shop-web-run-a1', 'vault', 'deny'), policy_id: 'shop-web-run-a1-1' },
+  ]);
+});

@@ -1,0 +1,66 @@
+// The records with which `run` runs one command as a service would: a job, and the service's policies for it. Pure.
+// Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
+import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import { serviceOnly } from '#model/validation/rules.ts';
+
+/** What differs from the service. */
+export interface OneOff {
+  /** Up to eight letters and digits, which make the name of the job unique. */
+  id: string;
+  /** Replaces the arguments of a container's entrypoint, or the whole command of a process. Empty: that of the service. */
+  command: readonly string[];
+  entrypoint?: readonly string[] | undefined;
+  env?: Record<string, string> | undefined;
+  user?: string | undefined;
+  workdir?: string | undefined;
+  /** Does not wait for the services that it depends on. */
+  noDeps?: boolean | undefined;
+}
+
+/** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
+const longestStart = 44;
+const notInherited = [...serviceOnly, 'aliases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
+const notInheritedOfRun = ['args', 'command', 'host_port', 'publish', 'restart_policy'];
+
+function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {
+  return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;
+}
+
+/** `image`: the digest that the service runs, if it is known; its tag may have moved since. */
+export function oneOffJob(service: Service & { run: Run }, request: OneOff, image: string | undefined): Service {
+  const { env, id, noDeps, user, workdir } = request;
+  const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
+  const run = without(service.run, notInheritedOfRun);
+  const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/-+$/, '');
+  return {
+    ...inherited,
+    name: `${start}-run-${id}`,
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    job: { retries: 0 },
+    run: {
+      ...run,
+      ...commandOf(service.run, request),
+      ...(image !== undefined && { image }),
+      ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
+      ...(user !== undefined && { user }),
+      ...(workdir !== undefined && { working_dir: workdir }),
+    },
+  };
+}
+
+function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {
+  const isWhole = entrypoint !== undefined || (words.length > 0 && !abilitiesOf(run).isContainer);
+  if (isWhole) return { command: [...(entrypoint ?? []), ...words] };
+  const args = words.length > 0 ? [...words] : run.args;
+  return { ...(run.command && { command: run.command }), ...(args && { args }) };
+}
+
+/** The job may call what the service may call, and nothing else. */
+export function oneOffPolicies(service: Service, job: Service, policies: readonly MTLSPolicy[]): MTLSPolicy[] {
+  return policies
+    .filter(({ source_service: source }) => source === service.name)
+    .map((policy, at) => ({ ...policy, policy_id: `${job.name}-${at}`, source_service: job.name }));
+}

@@ -38,7 +38,8 @@ const broker = `
 const stacks = {
   shop: {
     services: {
-      mq: container('a', `${greeter(15_672, 'admin')} & ${greeter(5672, 'queue')}`, { expose: [15_672] }),
+      // Nothing listens at its main port.
+      mq: container('a', `${greeter(15_672, 'admin')} & ${greeter(5672, 'queue')}`, { expose: [9229, 15_672] }),
       db: container('a', greeter(3306, 'db'), { networks: ['default', 'back'] }),
       broker: container('a', '', { image: demoImages[0], entrypoint: ['/node', '-e'], command: [broker], expose: ['53/udp'] }),
       near: container('a', 'true'),

@@ -9,7 +9,7 @@ import { identityProblem, planIdentity } from './certificates/node-certificate.t
 import { dueInMs, planInstance } from './instance.ts';
 import { planMesh, planNetworks, planSidecars } from './mesh.ts';
 import { outageDueInMs } from './outage.ts';
-import { settlesInMs } from './health/settling.ts';
+import { mainPortDueInMs, settlesInMs } from './health/settling.ts';
 import { replaceAtMs } from './certificates/replacement.ts';
 import { type NodePlan, type NodeSnapshot, waitName } from './snapshot.ts';
 import { planPacketFilter } from './packet-filter/packet-filter.ts';
@@ -53,6 +53,7 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
 export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
   const due = work
     .flatMap((one) => [dueInMs(one, snapshot.monotonicMs), outageDueInMs(snapshot, one.assignment), settlesInMs(one, snapshot.nowMs)])
+    .concat(work.map((one) => mainPortDueInMs(one, snapshot.nowMs) || undefined))
     .concat(routesDueInMs(snapshot))
     .filter((ms) => ms !== undefined);
   for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);

@@ -238,6 +238,25 @@ test('an app without a port is ready after it has run for a while, and keeps the
   assert.deepEqual(verdict(after(6000, crashed), record('unhealthy')), ['ready', undefined]);
 });
 
+test('in a stack, a container without a check is ready although its main port stays closed', () => {
+  const own = assignment('a', { mesh: { mode: 'none', every_port: true }, protocol: 'tcp', health: { type: 'image' } });
+  const after = (ranMs: number, listening?: number[], one = own): NodeSnapshot => {
+    const memory = new Map([['web/a', { probe: probe(), ...(listening && { listening }) }]]);
+    return at({ assignments: [one], engines: docker(unit('a', { startedAt: shortestDay - ranMs })), memory });
+  };
+  const state = (snapshot: NodeSnapshot): State => verdict(snapshot, record('starting'))[0];
+  assert.deepEqual([after(4999, [22]), after(5000, [22]), after(29_999), after(30_000)].map(state), [
+    'starting',
+    'ready',
+    'starting',
+    'ready',
+  ]);
+  assert.equal(planAgainInMs(after(29_999), localInstancesOf(after(29_999))), 1);
+  assert.equal(state(after(60_000, [80])), 'starting', 'it listens at its main port, and does not answer');
+  for (const other of [{ mesh: { mode: 'none' } }, { health: { type: 'tcp' } }] as const)
+    assert.equal(state(after(60_000, [22], { ...own, ...other })), 'starting');
+});
+
 test('after its node was lost, an instance can be called until its probe has failed often enough', () => {
   const lost = record('unhealthy', reasonFields(reasonOf('node_lost', { node: 'n' })));
   assert.deepEqual(verdict(at({}, probe()), lost), ['unhealthy', 'node_lost']);

@@ -26,7 +26,7 @@ import { observedPart, withListeningPorts } from '#plan/shared/observed-instance
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';
 import { hookProblem } from './health/pre-stop.ts';
-import { settlesInMs } from './health/settling.ts';
+import { mainPortDueInMs, settlesInMs } from './health/settling.ts';
 import { identityKey, identityProblem } from './certificates/node-certificate.ts';
 import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './job.ts';
 import { needsMesh, portOf } from './service-addresses.ts';
@@ -118,7 +118,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   const { app, health } = work.assignment;
   const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
   // An image may have a check of its own, also if the app has no port.
-  if (health.type !== 'none' && (isProbed || probe)) {
+  if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
     if (!probe) return kept;
     if (!probe.ready) {
       const limit = work.assignment.health.unhealthy_after ?? 3;

@@ -19,3 +19,20 @@ export function settlesInMs(
   const ranMs = nowMs - found.startedAt;
   return ranMs >= 0 && ranMs < settlesMs ? settlesMs - ranMs : undefined;
 }
+
+/**
+ * Milliseconds until a container of a stack is ready although nothing listens at its main port, 0 from then on; undefined if its check
+ * decides. Compose files also declare ports that stay closed, such as that of a debugger.
+ */
+export function mainPortDueInMs(
+  { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
+  nowMs: number,
+): number | undefined {
+  const { app, health, mesh, protocol } = assignment;
+  const { healthy_after: passes, interval_s: intervalS, start_period_s: startS, type } = healthOf({ health, protocol });
+  const found = unit.known ? unit.value : undefined;
+  const isOnlyProbed = mesh.every_port === true && protocol === 'tcp' && type === 'image' && !found?.health;
+  if (!isOnlyProbed || found?.state !== 'running' || found.startedAt === undefined) return undefined;
+  if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
+  return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
+}

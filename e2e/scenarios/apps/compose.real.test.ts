@@ -36,7 +36,7 @@ services:
     depends_on: { my_api: { condition: service_healthy }, setup: { condition: service_completed_successfully } }
     healthcheck:
       <<: *check
-      test: [CMD, /busybox, sh, -c, 'for page in db/page main_db.local/page my_api:9443/admin; do /busybox wget -q -O - http://$$page | /busybox grep -qx $OWN || exit 1; done']
+      test: [CMD, /busybox, sh, -c, 'for page in db:8080/page main_db.local:8080/page my_api:9443/admin; do /busybox wget -q -O - http://$$page | /busybox grep -qx $OWN || exit 1; done']
   my_api:
     image: $IMAGE
     command: [/busybox, sh, -c, '/busybox httpd -p 9443 -h /private && exec /busybox httpd -f -p 8080 -h /www']

@@ -75,8 +75,21 @@ const devices: Rule = (part) => ({
   },
 });
 
+/** NVIDIA's runtime gives a container the GPUs that a variable names, unless other keys do. */
+function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
+  const reserved = fieldsOf(fieldsOf(fieldsOf(keys.get('deploy')).get('resources')).get('reservations'));
+  if (keys.has('gpus') || reserved.has('devices')) return {};
+  const name = 'NVIDIA_VISIBLE_DEVICES';
+  const variable = fieldsOf(keys.get('environment')).get(name);
+  const given = variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
+  if (given === undefined) report('note', part, 'runtime', `the app gets all GPUs; to choose some, set ${name} in environment`);
+  return { run: { gpus: (given ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
+}
+
 /** The default runtime stays: an operator may have chosen one that isolates better. */
-const runtime: Rule = (part, { report }) => {
+const runtime: Rule = (part, scope) => {
+  const { report } = scope;
+  if (textOf(part) === 'nvidia') return nvidiaGpus(part, scope);
   if (!['runc', 'io.containerd.runc.v2'].includes(textOf(part)))
     report('refused', part, 'runtime', 'the engine of the machine decides; for GPUs set gpus');
   return {};

@@ -219,6 +219,10 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     {},
     { mode: 'global', placement: { constraints: ['zone==a'] } },
   ],
+  ['network_mode: none\nports: ["80:80"]', { network: 'none' }, { mesh_mode: 'none', ports: {} }],
+  ['runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]', { env: { NVIDIA_VISIBLE_DEVICES: '0,2' }, gpus: ['0', '2'] }],
+  ['runtime: nvidia\ngpus: [{ device_ids: ["1"] }]', { gpus: ['1'] }],
+  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], unhealthy_after: 120 } }],
   ['x-mine: { a: 1 }', {}],
 ];
 
@@ -262,6 +266,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['pull_policy: always', /pull_policy is ignored/],
   ['security_opt: ["seccomp=own.json"]', /seccomp=own.json is ignored/],
   ['tmpfs: "/run:rbind"', /options\[0\] is refused/],
+  ['runtime: nvidia', /runtime: the app gets all GPUs/],
   ['stop_grace_period: soon', /"soon" is not a duration/],
   ['shm_size: much', /"much" is not a size/],
   ['ulimits: { rtprio: 5 }', /run.ulimits\[0\].name is refused: it must be one of/],

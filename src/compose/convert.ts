@@ -60,9 +60,9 @@ export function convertCompose(input: ComposeInput): Conversion {
   const drafts = project ? draftsOf(project, input, report) : [];
   const services = drafts.map((draft) => {
     const { scope } = draft;
-    const isJob = draft.record.kind === 'job';
-    const record = isJob ? draft.record : withUdpPorts(withPorts(draft.record, scope), scope);
-    if (!isJob && input.stack === undefined && !isCalled(record))
+    const hasCallers = draft.record.kind !== 'job' && draft.record.run?.network !== 'none';
+    const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
+    if (hasCallers && input.stack === undefined && !isCalled(record))
       report('note', scope.at, scope.service, 'no port is known, so nothing can call it; add it as expose, or convert with --stack');
     const isRefused = found.some(({ effect, what }) => effect === 'refused' && what.startsWith(`${scope.service}: `));
     if (!isRefused) checkRecord({ ...draft, record });

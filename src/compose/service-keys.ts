@@ -88,8 +88,9 @@ const networks: Rule = (part, { project, report, service }) => {
 
 const networkMode: Rule = (part, { report }) => {
   if (textOf(part) === 'host') return { run: { network: 'host' } };
+  if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
   if (!['bridge', 'default'].includes(textOf(part)))
-    report('refused', part, 'network_mode', "a service has its own network, or with host the machine's; leave it out, and publish ports");
+    report('refused', part, 'network_mode', "containers can't share a network; leave it out, and call the other service by its name");
   return {};
 };
 

@@ -582,9 +582,9 @@ export interface Run {
    */
   privileged?: boolean;
   /**
-   * `host`: the container uses the machine's network instead of its service's bridge. Needs a grant.
+   * `host`: the container uses the machine's network instead of its service's bridge; that needs a grant. `none`: it has only its own loopback address; that needs `mesh_mode: none`, and no ports.
    */
-  network?: 'host';
+  network?: 'host' | 'none';
   /**
    * `host`: the container sees the machine's processes. Needs a grant.
    */

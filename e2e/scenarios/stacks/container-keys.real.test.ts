@@ -40,6 +40,7 @@ async function deploy(version: number): Promise<void> {
     mq: { ...app, hostname: 'rabbit', tty: true, environment: { VERSION: version, 'discovery.type': 'single-node' } },
     web: { ...app, container_name: 'web', environment: { VERSION: version }, cpu_shares: 512, logging: { options: { 'max-size': '1m' } } },
     blocker: { image: programsImage, entrypoint: ['node', '-e', resolver], dns: '127.0.0.1', init: true, stop_signal: 'SIGRTMIN+3' },
+    offline: { ...app, network_mode: 'none', environment: { VERSION: version } },
     plain: { image: benchImage, expose: [8080], entrypoint: '', stop_signal: 'SIGKILL', security_opt: ['seccomp:unconfined'] },
   };
   const file = join(cluster.scratch.dir, 'compose.yaml');
@@ -63,6 +64,12 @@ test('after an update, a container has the same host name: that of the file, or 
   }
   const [mq] = await containers(engine, cluster, 'shop-mq');
   assert.match(await docker(engine, 'exec', mq?.id ?? '', '/busybox', 'env'), /^discovery\.type=single-node$/m);
+});
+
+test('with network_mode none, a container has only its loopback interface', async () => {
+  const [offline] = await containers(engine, cluster, 'shop-offline');
+  const addresses = await docker(engine, 'exec', offline?.id ?? '', '/busybox', 'ip', '-o', '-4', 'address');
+  assert.match(addresses.trim(), /^1: lo .*$/);
 });
 
 test('with a grant, a container runs without seccomp', async () => {

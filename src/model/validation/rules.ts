@@ -169,6 +169,13 @@ const processSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SI
 
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
+  if (run.network === 'none' && (service.mesh_mode !== 'none' || Object.keys(service.ports).length > 0))
+    refuse(
+      '$.run.network',
+      run.network,
+      'network',
+      'leaves the app without calls and callers; set mesh_mode to none, and leave out ports and protocol',
+    );
   const { stop_signal: signal } = run;
   if (signal !== undefined && !abilitiesOf(run).isContainer && !processSignals.includes(signal))
     refuse('$.run.stop_signal', signal, 'enum', `of a process must be one of ${processSignals.join(', ')}; found ${signal}`);

@@ -216,6 +216,7 @@ describe('a service that breaks a rule across its fields is refused', () => {
       { run: { driver: 'process', command: ['/a'], stop_signal: 'SIGALRM' } },
       '$.run.stop_signal',
     ],
+    ['a port without a network', { mesh_mode: 'none', run: { image: 'x', network: 'none' } }, '$.run.network'],
     ['a process with a field of containers', { run: { driver: 'process', command: ['/a'], shm_bytes: 4096 } }, '$.run.shm_bytes'],
     [
       'a file in the place of a tmpfs',

@@ -264,7 +264,9 @@ function stepsTowardsUnit(at: Position): Steps {
     const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
     return { ...waits, actions };
   }
-  actions.push({ ...about(at), kind: 'create_unit', spec: unitSpecOf(snapshot, work, network), reason: 'assigned to this node' });
+  // Its service keeps a bridge, so that no rule takes it for an app on the machine's network.
+  const spec = unitSpecOf(snapshot, work, run.network === 'none' ? undefined : network);
+  actions.push({ ...about(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
   const gate = startGate(at);
   // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by then.
   if (!gate && !assignment.job) actions.push({ ...about(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });

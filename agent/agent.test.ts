@@ -131,7 +131,7 @@ test('an instance that cannot start is removed at once on request; failed remova
     assert.ok(removals >= 5 && removals <= 12, `${removals} removals in a minute`);
   }));
 
-test('an instance with open connections drains until the deadline, one without for at least three seconds', () =>
+test('an instance with open connections drains until the deadline, and one without ends at once', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     bed.run();
@@ -144,7 +144,7 @@ test('an instance with open connections drains until the deadline, one without f
     await bed.desire('web-0', 'draining');
     await bed.desire('web-1', 'stopped');
     await bed.untilState('web-1', 'gone');
-    assert.ok(bed.clock.monotonic() - start >= 3000);
+    assert.ok(bed.clock.monotonic() - start < 1000);
     assert.deepEqual(bed.units(), ['web-0 running']);
     await bed.untilState('web-0', 'gone');
     assert.ok(bed.clock.monotonic() - start >= 20_000);

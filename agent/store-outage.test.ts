@@ -393,6 +393,7 @@ test('if a record is invalid while its instance ends, the agent reports the end 
     bed.run();
     await ready(bed, 'web-0');
     const key = keyOf(cluster, 'instance', 'web', 'web-0');
+    bed.host.connections.set('web/web-0', 1);
     await bed.desire('web-0', 'draining');
     const whole = await bed.untilState('web-0', 'draining');
     await bed.hand.transact([], [{ type: 'put', key, value: 'not JSON' }]);

@@ -1,5 +1,5 @@
-// A rolling update of 50 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, on one engine, one after the other.
-// Swarm has no readiness probe, which favours Swarm.
+// A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, on one engine, one after the other.
+// Swarm has no readiness probe and no drain, which favours Swarm.
 import Docker from 'dockerode';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -9,7 +9,7 @@ import { addNodes, withoutProxy } from './convergence.ts';
 import { type Figure, median } from './report.ts';
 
 const rounds = 3;
-const replicas = 50;
+const replicas = 20;
 const parallelism = 5;
 const memoryBytes = 67_108_864;
 const label = 'photoncloud.bench';
@@ -64,8 +64,6 @@ async function update(cluster: Cluster, round: number): Promise<number> {
       resources: { memory_bytes: memoryBytes },
       health: { type: 'http', path: '/healthz', interval_s: 1 },
       update: { order: 'start-first', max_surge: parallelism, max_unavailable: 0 },
-      mesh_mode: 'none',
-      drain_s: 0,
     });
   const apply = async (version: number): Promise<void> => {
     const out = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], service(version));

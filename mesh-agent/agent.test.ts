@@ -196,6 +196,29 @@ describe('discovery', () => {
     assert.equal((await post(caller)).status, 200);
   });
 
+  it('a draining instance listens until its caller has confirmed the drain, and not for a fixed time', async () => {
+    const apps = await startCredit(['credit-0', 'credit-1']);
+    await mesh.policy('mtls', '*', 'creditservice', 'strict', true);
+    await mesh.start();
+    await waitFor('both instances to be called', async () => (await get()) && apps.every(({ hits }) => hits > 0));
+    const drain = async (ids: readonly number[]): Promise<void> => {
+      const instances = apps.map((app, at) => ({ id: `credit-${at}`, app: app.port, mesh: app.mesh, draining: ids.includes(at) }));
+      await mesh.place({ name: 'creditservice', instances });
+      await mesh.agent.reload();
+    };
+    const seen = (at: number) => mesh.agent.connections('creditservice', `credit-${at}`);
+    await drain([0, 1]);
+    assert.deepEqual([seen(0)?.accepting, seen(1)?.accepting], [true, true], 'the caller does not know of the drain');
+    const hits = apps[0]?.hits;
+    await mesh.instance('creditservice', 'credit-0', apps[0]?.mesh ?? 0, { desired: 'draining' });
+    // The clock does not advance.
+    await waitFor('the drain to end', () => seen(0)?.accepting === false && seen(0)?.inbound === 0);
+    assert.deepEqual([apps[0]?.hits, seen(1)?.accepting], [hits, true]);
+    await drain([]);
+    await drain([0]);
+    assert.equal(seen(0)?.accepting, false, 'a confirmation before the drain counts');
+  });
+
   it('a slow header section fails at its deadline, however steadily it arrives', async () => {
     const [a] = await startCredit(['credit-0']);
     await mesh.start();

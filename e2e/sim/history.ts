@@ -20,6 +20,8 @@ export interface StoredRecord {
 /** Limits for the number of instances, from a Service record. Undefined if the service was deleted, is invalid or has no `run`. */
 export interface Bounds {
   most: number;
+  /** Draining instances that do not count. */
+  overlap: number;
   least: number;
 }
 
@@ -191,7 +193,7 @@ export class History {
 }
 
 function boundsOf(service: Service): Bounds {
-  const { max_surge: surge, max_unavailable: unavailable } = updateOf(service);
+  const { max_surge: surge, max_unavailable: unavailable, order } = updateOf(service);
   const replicas = service.replicas ?? 1;
-  return { most: replicas + surge, least: Math.max(0, replicas - unavailable) };
+  return { most: replicas + surge, overlap: order === 'start-first' ? replicas : 0, least: Math.max(0, replicas - unavailable) };
 }

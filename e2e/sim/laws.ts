@@ -224,7 +224,6 @@ export class Laws {
     this.#checkRate(`an instance of ${record.service}`);
     const limits = history.boundsWithin(record.service, viewAgeMs).filter((bounds) => bounds !== undefined);
     if (limits.length === 0) return this.#violate(`${key} was created for a service that is invalid or has no run`);
-    const most = Math.max(...limits.map((bounds) => bounds.most));
     const others = history.instancesOf(record.service).filter((other) => other.key !== key && other.record.state !== 'gone');
     // The controller measures the time with its own clock, which may be wrong, so assume that all limits have passed.
     const nowMs = Number.POSITIVE_INFINITY;
@@ -234,6 +233,8 @@ export class Laws {
         // An instance that should have stopped long ago does not count if its engine can't confirm its state.
         !isStranded({ nowMs }, history.node(other.record.node_id), history.assignmentOf(other.record)),
     );
+    const draining = alive.filter((other) => (other.record.desired ?? 'running') !== 'running').length;
+    const most = Math.max(...limits.map((bounds) => bounds.most + Math.min(bounds.overlap, draining)));
     if (alive.length + 1 > most) this.#violate(`${key} was created in addition to ${alive.length} others; at most ${most} are allowed`);
     const twin = alive.find(
       (other) =>

@@ -6,10 +6,12 @@
 // A connection may close in any state, and keeps its last one. A connection whose requests are parsed stays `admitted`.
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { TLSSocket } from 'node:tls';
 import type { AccessRule } from '#plan/security/access-policy.ts';
 import type { Caller } from '#plan/security/mtls-policy.ts';
 import { formatAddress } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
+import { leavingName } from '#mesh-agent/io/leaving.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 
 /** The caller of a connection. */
@@ -71,6 +73,11 @@ export class Connection {
   /** The identity in the caller's certificate, also in a refused one. */
   get spiffeId(): string | undefined {
     return this.#state.is === 'untrusted' ? this.#state.spiffeId : this.peer?.spiffeId;
+  }
+
+  /** Whether the caller only confirms that it has left the instance. */
+  get isLeaving(): boolean {
+    return (this.stream as TLSSocket).servername === leavingName;
   }
 
   distrust(spiffeId: string | undefined): void {

@@ -194,13 +194,17 @@ export class Inbound {
   }
 
   async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
+    if (connection.isLeaving) {
+      this.#drain.noteLeaving(connection);
+      return void connection.stream.destroy();
+    }
     const denial = denialOf(this.#context, peer);
     const [{ everyPort, protocol: own }, { otherPort }] = [this.#instance, connection];
     if (denial && (own === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
     // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
     if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))
       return refuse(this.#context, connection, { reason: 'no_port', message: `this mesh port does not lead to port ${otherPort.port}` });
-    this.#drain.noteCall();
+    this.#drain.noteCall(connection);
     this.#connections.admit(connection, peer);
     return this.#forwarder.forward(connection, peer, protocol);
   }

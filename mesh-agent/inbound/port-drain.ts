@@ -5,11 +5,12 @@
 //
 // Guarantees: a draining instance first keeps its connections, as a caller may be sending on an apparently idle one, and callers close
 // idle ones themselves. Once no caller has connected for `drainOpenMs`, it stops listening and closes idle connections: over HTTP at once,
-// over tcp one after another (drain.ts).
+// over tcp one after another (drain.ts). It stops listening earlier if every caller has confirmed that it has left.
 import { contain } from '#platform/exceptions.ts';
 import type { Timer } from '#platform/ports.ts';
 import { drained } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
+import type { Connection } from './connection.ts';
 import { Drain } from './drain.ts';
 import type { InboundHttp } from './http.ts';
 import type { ListeningPort } from './listening-port.ts';
@@ -25,6 +26,15 @@ type DrainState =
   /** The port has stopped listening. */
   | { is: 'over' };
 
+/** Represents all callers that cannot confirm: those without mTLS, those of a previous process, and those beyond `mostCallers`. */
+const unknownCaller = '';
+const mostCallers = 4096;
+
+/** One service on one machine. */
+function callerOf({ spiffeId, tcp }: Connection): string | undefined {
+  return spiffeId === undefined ? undefined : `${spiffeId} ${tcp.remoteAddress}`;
+}
+
 /** Ends the connections of a port without failing a call. */
 export class PortDrain {
   readonly #context: PortContext;
@@ -32,6 +42,8 @@ export class PortDrain {
   readonly #connections: OpenConnections;
   readonly #http: InboundHttp;
   readonly #spliced: Drain;
+  /** Callers that have connected, and have not confirmed since that they have left. */
+  readonly #callers = new Set<string>();
   #state: DrainState = { is: 'none' };
 
   constructor(context: PortContext, port: ListeningPort, connections: OpenConnections, http: InboundHttp) {
@@ -40,6 +52,7 @@ export class PortDrain {
     this.#connections = connections;
     this.#http = http;
     const { instance, hasOther, limits, clock } = context;
+    if (instance().draining) this.#callers.add(unknownCaller);
     this.#spliced = new Drain({
       open: () => connections.spliced(),
       leftMs: () => {
@@ -60,6 +73,7 @@ export class PortDrain {
     this.closeSplicedInTurn();
     this.#http.leaveOutdated(this.#context.limits.drainOpenMs / 2);
     this.#waitForQuiet();
+    this.#stopIfLeft();
   }
 
   /** The instance does not drain. After a handover, idle connections still close. */
@@ -70,8 +84,15 @@ export class PortDrain {
   }
 
   /** A caller was admitted. */
-  noteCall(): void {
+  noteCall(connection: Connection): void {
+    this.#callers.add((this.#callers.size < mostCallers ? callerOf(connection) : undefined) ?? unknownCaller);
     if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
+  }
+
+  /** A caller has confirmed that it sends no more calls. It often learns of the drain before this port does. */
+  noteLeaving(connection: Connection): void {
+    const caller = callerOf(connection);
+    if (caller !== undefined && this.#callers.delete(caller)) this.#stopIfLeft();
   }
 
   /** Spreads the end of idle connections whose bytes pass unchanged over the time that the drain or the handover has left. */
@@ -88,6 +109,11 @@ export class PortDrain {
       },
     });
     this.#spliced.stop();
+  }
+
+  /** Idle connections stay: a request that a caller began before it left may be on its way. */
+  #stopIfLeft(): void {
+    if (this.#state.is !== 'none' && this.#callers.size === 0) void this.#port.stopAccepting();
   }
 
   #waitForQuiet(): void {

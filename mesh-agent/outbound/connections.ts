@@ -1,6 +1,7 @@
 // The connections of one service to others.
 // Guarantees: each belongs to one instance and one identity, and is dropped if the instance disappears or the identity changes; a
-// connection is reset if policies no longer allow it, or if a certificate of either side was revoked.
+// connection is reset if policies no longer allow it, or if a certificate of either side was revoked. An instance that
+// was called with mTLS gets a confirmation when it leaves the routes.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
@@ -47,6 +48,7 @@ interface Live extends LiveConnection {
 
 interface Kept {
   target: string;
+  route: Route;
   dials: Dials;
   pool: Pool;
   sessions: Sessions;
@@ -83,7 +85,7 @@ export class Connections {
     const { clock, limits } = this.#options;
     const connect = (): Promise<Socket> => this.open(target, route);
     const options = { connect, idleMs: limits.poolIdleMs, greetingMs: limits.lostMs, lostMs: limits.lostMs, clock, limits };
-    const kept = { target, dials: new Dials(), pool: new Pool(options), sessions: new Sessions(options) };
+    const kept = { target, route, dials: new Dials(), pool: new Pool(options), sessions: new Sessions(options) };
     this.#kept.set(key, kept);
     return kept;
   }
@@ -133,13 +135,39 @@ export class Connections {
     const current = new Set<string>();
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
       for (const route of this.#routing.table(target)?.routes ?? []) current.add(this.#keyOf(target, route));
-    for (const [key, { pool, sessions }] of this.#kept) {
+    // Several ports of an app may share a mesh port.
+    const left = new Map<string, Pick<Kept, 'route' | 'target'>>();
+    for (const [key, { pool, route, sessions, target }] of this.#kept) {
       if (current.has(key)) continue;
       this.#kept.delete(key);
       pool.retire();
       sessions.retire();
+      const isRouted = this.#routing.table(target)?.routes.some((one) => one.key === route.key);
+      if (!isRouted && route.transport === 'mtls') left.set(route.key, { route, target });
     }
+    for (const { route, target } of left.values()) this.#confirmLeaving(target, route).catch(() => undefined);
     for (const [stream, live] of this.#live) this.#recheck(stream, live);
+  }
+
+  /** Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a while. */
+  async #confirmLeaving(target: string, { address, transport }: Route): Promise<void> {
+    const { clock, clusterId, discovery, identity, limits } = this.#options;
+    const { stream } = await dial({
+      address,
+      transport,
+      isLeaving: true,
+      service: parseCalledName(target).service,
+      clusterId,
+      identity: identity(),
+      revoked: discovery.revoked(),
+      onRefused: () => undefined,
+      clock,
+      connectMs: limits.connectMs,
+      handshakeMs: limits.handshakeMs,
+    });
+    // The peer closes the connection: a reset from this side could overtake the end of the handshake.
+    const cancel = clock.deadline(limits.handshakeMs, () => stream.destroy());
+    stream.once('close', cancel).resume().end();
   }
 
   /** Closes idle connections now, and the others when they become idle. */

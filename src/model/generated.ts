@@ -2579,7 +2579,7 @@ export interface Service {
      */
     max_unavailable?: number;
     /**
-     * How many more instances than `replicas` may exist during a rollout.
+     * How many more instances than `replicas` may exist during a rollout. With start-first, up to `replicas` draining instances do not count.
      */
     max_surge?: number;
     /**

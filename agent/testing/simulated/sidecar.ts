@@ -20,7 +20,8 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
     }
   };
   return {
-    inboundConnections: (service, instanceId) => ask(() => host.connections.get(`${service}/${instanceId}`) ?? 0),
+    inboundConnections: (service, instanceId) =>
+      ask((running) => Math.max(Number(isAccepting(host, running, instanceId)), host.connections.get(`${service}/${instanceId}`) ?? 0)),
     services: () => ask((running) => (host.deaf ? (host.deaf.serves.get(running.name) ?? []) : served(host, running))),
     reload: async () => {
       await ask((running) => {
@@ -35,11 +36,20 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
   };
 }
 
-function served(host: SimulatedMachine, { spec }: ObservedProcess): Served {
+function configPaths(host: SimulatedMachine, { spec }: ObservedProcess): string[] {
   const config = spec.args[spec.args.indexOf('--config') + 1] ?? '';
-  const paths = config.endsWith('.toml') ? [config] : host.files.list(config).map((name) => `${config}/${name}`);
+  return config.endsWith('.toml') ? [config] : host.files.list(config).map((name) => `${config}/${name}`);
+}
+
+/** Its callers confirm a drain at once. */
+function isAccepting(host: SimulatedMachine, running: ObservedProcess, instanceId: string): boolean {
+  const tables = configPaths(host, running).flatMap((path) => host.files.read(path)?.split('[[instance]]') ?? []);
+  return tables.some((table) => table.includes(`id = "${instanceId}"`) && table.includes('draining = false'));
+}
+
+function served(host: SimulatedMachine, running: ObservedProcess): Served {
   const found: Served = [];
-  for (const path of paths) {
+  for (const path of configPaths(host, running)) {
     const text = host.files.read(path);
     if (text === undefined || !path.endsWith('.toml')) continue;
     const certificate = /^cert_path\s*=\s*"(.*)"/m.exec(text)?.[1];

@@ -268,6 +268,7 @@ function assertMayStart(cluster: ModelCluster, action: ClusterAction): void {
 
 interface Counts {
   existing: number;
+  draining: number;
   ready: number;
 }
 
@@ -281,7 +282,8 @@ function countsOf(cluster: ModelCluster, service: string): Counts {
   const ready = all.filter(
     (instance) => instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
   ).length;
-  return { existing, ready };
+  const draining = all.filter((one) => one.state !== 'gone' && !isDead(cluster, one) && (one.desired ?? 'running') !== 'running').length;
+  return { existing, draining, ready };
 }
 
 function checked(cluster: ModelCluster, action: ClusterAction): void {
@@ -300,10 +302,11 @@ function checked(cluster: ModelCluster, action: ClusterAction): void {
     const was = before.get(service);
     if (!entry?.record.run || !was) continue;
     const now = countsOf(cluster, service);
-    const { max_surge: surge, max_unavailable: unavailable } = updateOf(entry.record);
+    const { max_surge: surge, max_unavailable: unavailable, order } = updateOf(entry.record);
     const replicas = replicasOf(entry.record);
+    const counted = now.existing - (order === 'start-first' ? Math.min(replicas, now.draining) : 0);
     if (now.existing > was.existing && action.kind === 'instance_create')
-      assert.ok(now.existing <= replicas + surge, `${service}: ${now.existing} exist, ${replicas} + ${surge} may`);
+      assert.ok(counted <= replicas + surge, `${service}: ${counted} count, ${replicas} + ${surge} may`);
     if (action.kind === 'instance_drain' && now.ready < was.ready)
       assert.ok(
         now.ready >= replicas - unavailable,

@@ -32,7 +32,7 @@ import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
 import { isConfined, userOf } from './process-users.ts';
 import { driverOff, isEnding, isLeaving, type LocalInstance, type Phase, type Steps } from './local-instances.ts';
 
-/** Shortest drain: callers need this time to learn of it. */
+/** Shortest drain, if the controller has not announced it to callers. */
 const drainAtLeastMs = 3000;
 const defaultDrainS = 30;
 /** Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen too often. */
@@ -65,7 +65,9 @@ function drained(work: LocalInstance, monotonicMs: number): boolean {
   const elapsedMs = monotonicMs - since;
   if (!serves(work)) return elapsedMs >= drainAtLeastMs;
   if (elapsedMs >= drainMs(work)) return true;
-  return elapsedMs >= drainAtLeastMs && work.memory.inbound === 0;
+  // The sidecar reports 0 only after it has stopped listening, for which it waits until its callers have left.
+  const isAnnounced = work.origin === 'assigned' && isLeaving(work);
+  return work.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
 }
 
 /** Phase of an instance. `gone` only if it is certain that nothing of it is left. */
@@ -97,9 +99,8 @@ export function dueInMs(work: LocalInstance, monotonicMs: number): number | unde
   const since = work.memory.drainingSinceMs;
   if (since === undefined || phaseOf(work, monotonicMs) !== 'draining') return undefined;
   const endMs = since + drainMs(work) - monotonicMs;
-  const firstMs = since + drainAtLeastMs - monotonicMs;
-  // After the shortest drain, check the sidecar's open connections twice a second.
-  return Math.max(0, Math.min(endMs, firstMs > 0 ? firstMs : 500));
+  // The sidecar does not report that its connections have ended: the agent asks often at first, then twice a second.
+  return Math.max(0, Math.min(endMs, 500, Math.max(100, (monotonicMs - since) / 2)));
 }
 
 /** The next steps of an instance that the agent runs itself. */

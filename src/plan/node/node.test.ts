@@ -77,10 +77,14 @@ describe('the next safe steps of an instance', () => {
       { ...here, assignments: leaving, engines: docker(unit('a')), memory: drainingFor(20_000) },
       ['stop_unit', 'remove_unit'],
     ],
-    ['draining, idle too early', { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(2999, 0) }, []],
+    [
+      'assignment deleted, idle too early',
+      { ...here, assignments: [], leaving: meshed, engines: docker(unit('a')), memory: drainingFor(2999, 0) },
+      [],
+    ],
     [
       'draining, idle',
-      { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(3000, 0) },
+      { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(0, 0) },
       ['stop_unit', 'remove_unit'],
     ],
     ['draining, in use', { ...here, assignments: meshed, engines: docker(unit('a')), memory: drainingFor(3000, 1) }, []],
@@ -400,7 +404,7 @@ test('if a plan changes only with time, it has the time of the next evaluation',
       memory: memoryOf('a', { drainingSinceMs: 1_000_000 - ms }),
     };
   const again = (snapshot: NodeSnapshot): number | undefined => planAgainInMs(snapshot, localInstancesOf(snapshot));
-  assert.equal(again(drainingAt(0)), 3000);
+  assert.equal(again(drainingAt(0)), 100);
   assert.equal(again(drainingAt(5000)), 500);
   assert.equal(again(drainingAt(19_900)), 100);
   assert.equal(again(running(assignment('a'))), undefined);

@@ -248,7 +248,7 @@ test('a pause persists without replicas, and with a broken or lost status or rev
 
 test('a revision that waits for an old instance to end reports it, and its deadline starts afterwards', () => {
   const cluster = clusterOf(3);
-  const change = { replicas: 1, drain_s: 60, update: { deadline_s: 15, auto_rollback: true } };
+  const change = { replicas: 1, drain_s: 60, update: { max_surge: 0, deadline_s: 15, auto_rollback: true } };
   cluster.put('service', web('app:1', change));
   cluster.settle();
   cluster.put('service', web('app:2', change));

@@ -1,6 +1,6 @@
 // How many instances of a managed service may start and stop in one pass.
 // Guarantees: starts never lead to more than replicas + max_surge instances, and stops never leave fewer than replicas − max_unavailable
-// available ones, whichever actions of a plan succeed.
+// available ones, whichever actions of a plan succeed. With start-first, up to `replicas` draining instances do not count.
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
 import type { ManagedService } from './managed-service.ts';
 

@@ -37,6 +37,8 @@ export interface ManagedService {
   update: ReturnType<typeof updateOf>;
   /** How many more instances replicas and max_surge allow. */
   room: number;
+  /** How much of `room` exists only because draining instances do not count. */
+  overlap: number;
   /** Created when the first instance is placed. */
   placer(): Placer;
   /** The grant or the dependencies that new instances wait for; evaluated at most once. */
@@ -51,7 +53,10 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   const slotNodes = isGlobal(service) ? globalSlots(context, service, found) : undefined;
   const replicas = slotNodes?.size ?? replicasOf(service);
   const running = found.instances.filter((view) => !view.isEnding && !view.gone);
-  const room = replicas + update.max_surge - found.instances.filter(exists).length - found.orphans.length - found.broken.length;
+  const existing = found.instances.filter(exists);
+  // The limit keeps drains that never end from filling the cluster.
+  const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
+  const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const { tables, nowMs } = context.snapshot;
   const revision = revisionOfEntry(entry);
   const image = imageOfRevision(context, service, revision, found.instances);
@@ -64,7 +69,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
     running: revisionsOf(running),
-    heldUpUntilMs: room > 0 ? 0 : drainedByMs(found),
+    heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
     isComplete: isComplete(running, revision, replicas, update.max_unavailable),
   });
@@ -83,6 +88,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     slotNodes,
     update,
     room,
+    overlap,
     placer: once(() => new Placer(context.fleet(), requestOf(service, decision.target.spec, { slot: 0 }), stayingNodes(parts))),
     dependency: once(() => startWait(context, decision.target) ?? dependencyWait(context, service)),
   };

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
+import type { Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
 const revisionOf = (cluster: ModelCluster, image: string): string | undefined =>
@@ -119,4 +120,40 @@ test('a health check by command belongs to the revision: other instances keep th
     [...health()].map((one) => one.split(' ')[1]),
     ['image'],
   );
+});
+
+/** Updates `web`, whose old instances never end their drains. */
+function updateWithoutEnd(cluster: ModelCluster, more: Partial<Service>): void {
+  cluster.put('service', serviceOf('web', more));
+  for (let round = 0; round < 20; round++) {
+    for (const action of cluster.plan().actions) cluster.apply(action);
+    for (const one of cluster.instances('web')) if (one.state === 'starting') cluster.put('instance', { ...one, state: 'ready' });
+    cluster.pass(1);
+  }
+}
+
+test('the next instances start while the old ones drain, up to as many as there are replicas', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('a');
+  cluster.put('service', serviceOf('web', { replicas: 3 }));
+  cluster.settle();
+  updateWithoutEnd(cluster, { replicas: 3, run: { image: 'app:2' } });
+  assert.deepEqual([cluster.status('web')?.updated, cluster.instances('web').length], [3, 6]);
+  updateWithoutEnd(cluster, { replicas: 3, run: { image: 'app:3' } });
+  assert.deepEqual([cluster.status('web')?.updated, cluster.instances('web').length], [1, 7]);
+});
+
+test('if draining instances use the room of the next one, it waits for them, and the status reports no lack of nodes', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('a', { capacity: { cpu_millicores: 4000 } });
+  const three = { replicas: 3, resources: { cpu_millicores: 1000 } };
+  cluster.put('service', serviceOf('web', three));
+  cluster.settle();
+  updateWithoutEnd(cluster, { ...three, run: { image: 'app:2' } });
+  assert.deepEqual(
+    cluster.status('web')?.blocked.map(({ reason }) => reason),
+    ['waiting_for_drain'],
+  );
+  cluster.settle();
+  assert.equal(cluster.status('web')?.updated, 3);
 });

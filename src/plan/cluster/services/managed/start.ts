@@ -139,7 +139,7 @@ export function sharesData(managed: ManagedService, view: InstanceView): boolean
 /** A normal drain ends within this time. */
 const reportDrainAfterMs = 10_000;
 
-/** Draining instances count until they have ended. If that takes long, the status shows what the next instance waits for. */
+/** If the next instance waits long for draining ones, the status shows it. */
 export function reportDrain({ blocked, managed, waitsForEnd }: Pass): void {
   const { context, entry, parts } = managed;
   const draining = parts.instances.filter((view) => view.isEnding && exists(view));
@@ -196,8 +196,8 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
   const request = requestFor(managed, slot, { boundTo: tie?.node, isPatient });
   const placed = managed.placer().place(request);
   if (placed.ok) return placed.use;
-  if (!placed.reason) {
-    pass.waitsForEnd ??= 'this spreads the replicas better';
+  if (!placed.reason || (managed.overlap > 0 && budget.starts <= managed.overlap)) {
+    pass.waitsForEnd ??= placed.reason ? 'no node has room before that' : 'this spreads the replicas better';
     return undefined;
   }
   const reason = whyNotThere(managed, request, tie) ?? placed.reason;

@@ -131,7 +131,7 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
 
 /** The parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
-  const { hooks, cleaner, outputs, filter, mesh, paths } = named.context;
+  const { hooks, cleaner, outputs, filter, localCalls, localTargets, mesh, paths } = named.context;
   const { signer } = interfaces;
   const sidecars = async () => {
     const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
@@ -162,8 +162,10 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.records,
     named.revocations,
     filter,
+    localTargets,
+    localCalls,
     signer && new RefusalReports({ ...common, signer, sidecars }),
-    new CallReports({ ...common, sidecars }),
+    new CallReports({ ...common, sidecars, localCalls: () => localCalls.seenCalls() }),
     new MachineWatch(interfaces, mark),
   ];
   return parts.filter((part) => part !== undefined);

@@ -10,6 +10,8 @@ import { fullReference } from '#plan/shared/image.ts';
 import { caddyProcess, managedCaddy } from './caddy/caddy.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
 import { storeOf } from './drivers/engines.ts';
+import type { LocalCalls } from './packet-filter/local-calls.ts';
+import type { LocalTargets } from './packet-filter/local-targets.ts';
 import type { FilterObserver } from './packet-filter/observe.ts';
 import type { ImageCleaner } from './images/image-cleaner.ts';
 import type { Hooks } from './health/pre-stop-hooks.ts';
@@ -39,6 +41,8 @@ export interface ApplyContext {
   /** Flags of the sidecars that depend on the packet filter. */
   sidecarNames: Map<string, { port: number; range: string }>;
   filter: FilterObserver;
+  localTargets: LocalTargets;
+  localCalls: LocalCalls;
   users: ServiceUsers;
 }
 
@@ -120,6 +124,7 @@ function otherHandlers({
   interfaces,
   config,
   filter,
+  localCalls,
   paths,
   identity,
   bundle,
@@ -134,7 +139,11 @@ function otherHandlers({
       .reload()
       .catch(() => undefined);
   return {
-    write_packet_filter: ({ range, rules }) => filter.write(rules, range),
+    write_packet_filter: async ({ range, rules }) => {
+      await localCalls.collect();
+      await filter.write(rules, range);
+    },
+    allow_local_calls: () => filter.allowLocalCalls(),
     remove_packet_filter: ({ range }) => filter.remove(range),
     write_hosts: ({ content }) => filter.writeHosts(content),
     write_resolv_conf: ({ content }) => filter.writeResolvConf(content),

@@ -89,6 +89,7 @@ export const schema: ConfigSchema = {
       },
       signed_by: paths,
       low_ports: flag,
+      local_calls: flag,
       logs: flag,
       tunnel: flag,
       usage: flag,

@@ -98,6 +98,16 @@ const steps: Record<NodeActionKind, Step> = {
       assert.deepEqual([...bed.host.packetFilter.local], []);
     },
   },
+  allow_local_calls: {
+    provoke: async (bed) => {
+      bed.host.packetFilter.forwarding = 'closed';
+      await bed.assign('web-0');
+    },
+    after: async (bed) => {
+      await up(bed);
+      assert.equal(bed.host.packetFilter.forwarding, 'open');
+    },
+  },
   write_hosts: {
     config: { mesh: { ...configOf('x').mesh, hosts_file: true } },
     provoke: (bed) => bed.put(keyOf(cluster, 'service-address', '10.211.0.9'), { address: '10.211.0.9', service: 'db' }),

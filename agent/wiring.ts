@@ -15,6 +15,8 @@ import { TrustBundle } from './identity/trust-bundle.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
 import type { AgentInterfaces } from './interfaces.ts';
 import type { AgentMetrics } from './metrics.ts';
+import { LocalCalls } from './packet-filter/local-calls.ts';
+import { LocalTargets } from './packet-filter/local-targets.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
 import type { PassResult } from './part.ts';
 import { MeshStore } from './sidecar/sidecar.ts';
@@ -120,6 +122,8 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
+    localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
+    localCalls: new LocalCalls(interfaces),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     images: new Map(),
     created: new Map(),

@@ -4,6 +4,7 @@ import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
 import { identity } from './certificates/identity.ts';
+import { localCalls } from './local-calls.ts';
 import { memory } from './memory.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
@@ -26,6 +27,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   failover,
   rolling,
   revocation,
+  'local-calls': localCalls,
 };
 
 const asked = process.argv.slice(2).filter((argument) => argument !== '--trace');

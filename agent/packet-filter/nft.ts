@@ -1,6 +1,6 @@
 // The agent's table in the packet filter, and the route that makes virtual addresses local.
-// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue. A network of this machine is
-// never taken over as virtual addresses.
+// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
+// chain. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
@@ -13,11 +13,14 @@ import {
   addLocalRange,
   applyRules,
   expectedTable,
+  hasOtherTables,
+  listNotedCalls,
   listTable,
   removeLocalRange,
   removeTable,
   watchTable,
 } from '#platform/system/packet-filter.ts';
+import { addDockerRule, listLocalConnections, readForwarding, removeDockerRule, resetConnections } from '#platform/system/local-calls.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { listenProblem } from '#platform/net/listen.ts';
@@ -36,6 +39,7 @@ class NftTable implements PacketFilter {
   readonly #table: string;
   readonly #cgroups: FilterCgroups;
   #written: FilterView['written'];
+  #forwarding: FilterView['forwarding'];
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
@@ -47,6 +51,7 @@ class NftTable implements PacketFilter {
   async view(range: string): Promise<FilterView> {
     const own = await this.#listing;
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
+    this.#forwarding = await readForwarding(this.#forwarding);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const otherBridges = Object.keys(networkInterfaces()).filter((name) => otherBridge.test(name));
     const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
@@ -55,6 +60,7 @@ class NftTable implements PacketFilter {
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
+      ...(this.#forwarding && { forwarding: this.#forwarding }),
       ...(otherBridges.length > 0 && { otherBridges }),
       ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
@@ -75,6 +81,15 @@ class NftTable implements PacketFilter {
   async remove(range: string): Promise<void> {
     await removeTable(this.#table);
     await removeLocalRange(range, this.#table);
+    if (!(await hasOtherTables(this.#table))) await removeDockerRule();
+  }
+
+  readonly allowLocalCalls = addDockerRule;
+  readonly localConnections = listLocalConnections;
+  readonly resetConnections = resetConnections;
+
+  notedCalls(): Promise<{ bridge: string; address: string }[]> {
+    return listNotedCalls(this.#table);
   }
 
   subscribe(onRemoval: () => void): { cancel(): void } {

@@ -119,6 +119,10 @@ export class FilterObserver implements Part {
     return this.#change((filter) => filter.write(rules, range), after);
   }
 
+  allowLocalCalls(): Promise<void> {
+    return this.#change((filter) => filter.allowLocalCalls(), { forwarding: 'open' });
+  }
+
   remove(range: string): Promise<void> {
     return this.#change((filter) => filter.remove(range), { table: 'absent', isLocal: false });
   }

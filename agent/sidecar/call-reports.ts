@@ -6,6 +6,7 @@ import { repeatSpread } from '#platform/time/periodic.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { SeenCalls } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import type { CallView } from '#model/sidecar-view.ts';
 import { nextReport } from '#plan/security/seen-calls.ts';
 import { commit } from '#store/commit.ts';
 import type { Part } from '#agent/part.ts';
@@ -22,6 +23,8 @@ export interface CallReportsOptions {
   nodeId: string;
   /** The sidecars that are running now. */
   sidecars: () => Promise<SidecarAdmin[]>;
+  /** The callers whose calls stay in the kernel. */
+  localCalls: () => Promise<CallView[]>;
   /** The own session, while the store is trusted. */
   guard: () => Guard | undefined;
 }
@@ -53,14 +56,16 @@ export class CallReports implements Part {
   }
 
   async #report(): Promise<void> {
-    const { store, clock, clusterId, nodeId, sidecars, guard } = this.#options;
+    const { store, clock, clusterId, nodeId, sidecars, localCalls, guard } = this.#options;
+    // Also without the store, as the kernel notes a call only for minutes.
+    const local = await localCalls();
     if (!guard()) return;
     const answers = await Promise.all((await sidecars()).map((sidecar) => sidecar.seenCalls()));
     const seen = answers.filter((answer) => answer !== undefined);
     if (seen.length < answers.length) return;
     const key = keyOf(clusterId, 'calls', nodeId);
     const { record: before, modRevision: expect } = (this.#reported ??= await this.#read(key));
-    const record = nextReport(nodeId, before, seen.flat(), clock.now());
+    const record = nextReport(nodeId, before, [...seen.flat(), ...local], clock.now());
     const fence = guard();
     if (!record || !fence) return;
     this.#reported = undefined;

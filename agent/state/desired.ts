@@ -13,10 +13,12 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
 import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withEnded, withoutGone } from '#plan/node/memory.ts';
+import type { CallRules } from '#plan/node/packet-filter/local-targets.ts';
 import type { TrustLevel } from '#plan/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';
+import { CallRulesReader } from './call-rules.ts';
 import { readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
 
 export interface DesiredStateOptions {
@@ -44,6 +46,8 @@ export interface StoreReading {
   /** The own Node record and the cluster's meta record; only while the store is trusted. */
   node?: KeyValue;
   meta?: KeyValue;
+  /** Only while the store is trusted, but also without a session. */
+  callRules?: CallRules;
   leaseS: number;
   heartbeatS: number;
   eventsTtlS: number;
@@ -68,6 +72,7 @@ export const deletionKnownAfterMs = 1000;
 export class DesiredStateReader {
   readonly #options: DesiredStateOptions;
   readonly #parsed = new Map<string, Read>();
+  readonly #callRules: CallRulesReader;
   #store: StoreMemory | undefined;
   /** The last valid version of the cluster's record. */
   #meta: ClusterMeta | undefined;
@@ -84,6 +89,7 @@ export class DesiredStateReader {
 
   constructor(options: DesiredStateOptions) {
     this.#options = options;
+    this.#callRules = new CallRulesReader(options.clusterId);
   }
 
   async load(): Promise<void> {
@@ -127,7 +133,8 @@ export class DesiredStateReader {
       const details = { agent: environment, cluster: record.environment };
       conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
     }
-    return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, node: node.kv, meta: meta.kv, conditions };
+    const records = { node: node.kv, meta: meta.kv, callRules: this.#callRules.read(mirror, record) };
+    return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
   }
 
   /** Removes instances of which nothing is left, and saves the rest on disk. */

@@ -1,4 +1,4 @@
-// Follows this node's records in the store: its assignments, ingress table, node and liveness, and the cluster's record.
+// Follows this node's records in the store: its assignments, ingress table, node and liveness, the cluster's record, grants and policies.
 import { PhotonError } from '#model/errors.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -42,6 +42,7 @@ export class NodeRecords implements Part {
     const prefixes = [
       prefixOf(clusterId, 'assignment', nodeId),
       prefixOf(clusterId, 'grant'),
+      prefixOf(clusterId, 'policy'),
       keyOf(clusterId, 'ingress', nodeId),
       keyOf(clusterId, 'node', nodeId),
       keyOf(clusterId, 'cluster'),

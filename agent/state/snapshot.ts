@@ -88,7 +88,9 @@ export class SnapshotMaker {
     const waits = waitsOf(executor);
     const processUsers = await this.#context.users.choose(reading.desired.assignments);
     const confinedUids = this.#context.users.ownRange();
-    const packetFilter = await this.#packetFilter(machine, reading, busy, processUsers);
+    const observed = await this.#packetFilter(machine, reading, busy, processUsers);
+    if (observed) this.#context.localCalls.note(observed);
+    const packetFilter = observed && { ...observed, local: await this.#context.localTargets.observe(reading, observed) };
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
     const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
@@ -195,16 +197,18 @@ export class SnapshotMaker {
       }
   }
 
-  /** Asks the sidecars for the open connections of draining instances. */
+  /** Asks the sidecars and the kernel for the open connections of draining instances. */
   async #withConnections(snapshot: NodeSnapshot): Promise<ReturnType<typeof localInstancesOf>> {
-    const { config, paths } = this.#context;
+    const { config, localCalls, paths } = this.#context;
+    const countLocal = localCalls.counter(snapshot);
     return Promise.all(
       localInstancesOf(snapshot).map(async (work) => {
         const { inbound: _previous, ...memory } = work.memory;
         if (!isEnding(work) || !needsMesh(snapshot, work.assignment)) return { ...work, memory };
         const { service, instance_id } = work.assignment;
         const inbound = await this.#observer.inbound(adminSocket(config, paths, service), service, instance_id);
-        return { ...work, memory: inbound === undefined ? memory : { ...memory, inbound } };
+        const local = await countLocal(work);
+        return { ...work, memory: inbound === undefined || local === undefined ? memory : { ...memory, inbound: inbound + local } };
       }),
     );
   }

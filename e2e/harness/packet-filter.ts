@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { defaultServiceRange } from '#model/service-range.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { findProgram } from '#platform/system/exec.ts';
-import { removeLocalRange, removeTable } from '#platform/system/packet-filter.ts';
+import { removeDockerRule } from '#platform/system/local-calls.ts';
+import { hasOtherTables, removeLocalRange, removeTable } from '#platform/system/packet-filter.ts';
 import { isRefused } from './real-parts.ts';
 
 /** Removes the tables of all agents with a data directory in `dir`. */
@@ -18,6 +19,7 @@ export async function removeTables(dir: string): Promise<void> {
     const table = tableOf(clusterId, nodeId);
     await removeTable(table);
     for (const range of rangesOf(join(dir, name, 'state/store.json'))) await removeLocalRange(range, table);
+    if (!(await hasOtherTables(table))) await removeDockerRule();
   }
 }
 

@@ -231,6 +231,10 @@ export interface Assignment {
      */
     mode: 'agent' | 'none';
     /**
+     * Set if calls to the service pass the sidecars also on one machine: it has `mtls_required` or `traffic.max_requests`.
+     */
+    needs_sidecars?: boolean;
+    /**
      * Address where the sidecar accepts calls from other nodes.
      */
     bind?: {
@@ -1803,6 +1807,10 @@ export interface NodePolicy {
    */
   logs?: boolean;
   /**
+   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   */
+  local_calls?: boolean;
+  /**
    * Whether people may connect to apps through the agent.
    */
   tunnel?: boolean;
@@ -1978,6 +1986,10 @@ export interface NodePolicy1 {
    * Whether people may read the output of apps through the agent.
    */
   logs?: boolean;
+  /**
+   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   */
+  local_calls?: boolean;
   /**
    * Whether people may connect to apps through the agent.
    */
@@ -2945,6 +2957,10 @@ export interface NodePolicy2 {
    * Whether people may read the output of apps through the agent.
    */
   logs?: boolean;
+  /**
+   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   */
+  local_calls?: boolean;
   /**
    * Whether people may connect to apps through the agent.
    */

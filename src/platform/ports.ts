@@ -4,6 +4,7 @@ import type { CallView } from '#model/sidecar-view.ts';
 import type { DriverName } from '#model/generated.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
+import type { LocalConnection } from '#plan/shared/local-connections.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { ProbeTarget } from '#plan/node/health/probing.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
@@ -325,6 +326,14 @@ export interface PacketFilter {
    * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't report that, only `view` shows it.
    */
   subscribe(onRemoval: () => void): { cancel(): void };
+  /** Lets Docker's rules pass the calls that the table forwards between bridges. */
+  allowLocalCalls(): Promise<void>;
+  /** These calls while they are open, also those of other agents on the machine. */
+  localConnections(): Promise<LocalConnection[]>;
+  /** The caller's bridge and the virtual address of those that began in the last minutes, since the table was written. */
+  notedCalls(): Promise<{ bridge: string; address: string }[]>;
+  /** Resets the TCP connections with these peers, each `ADDRESS:PORT`, in the network of a process. */
+  resetConnections(pid: number, peers: readonly string[]): Promise<void>;
   /** Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine. */
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>>;
   /** Whether no process listens on this TCP port. Without `address`: on any address. */

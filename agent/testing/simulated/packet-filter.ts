@@ -9,6 +9,8 @@ export class SimulatedPacketFilter {
   refusal: string | undefined;
   /** Another network of the machine that uses virtual addresses. */
   conflict: string | undefined;
+  /** Undefined: Docker has no chain for the rules of others. */
+  forwarding: 'closed' | 'open' | undefined;
   /** Text of each table, by name. */
   readonly tables = new Map<string, string>();
   readonly local = new Set<string>();
@@ -48,6 +50,7 @@ export class SimulatedPacketFilter {
             table: text === undefined ? 'absent' : text === written?.rules ? 'current' : 'changed',
             ...(written && { written }),
             isLocal: this.local.has(range),
+            ...(this.forwarding && { forwarding: this.forwarding }),
             ...(this.conflict !== undefined && { conflict: this.conflict }),
           };
         }),
@@ -68,6 +71,10 @@ export class SimulatedPacketFilter {
         this.#subscribers.add(subscriber);
         return { cancel: () => void this.#subscribers.delete(subscriber) };
       },
+      allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
+      localConnections: () => Promise.resolve([]),
+      notedCalls: () => Promise.resolve([]),
+      resetConnections: () => Promise.resolve(),
       ensureCgroups: (names) => Promise.resolve(new Map(names.map((name) => [name, { path: name, id: '1' }]))),
       isFree: (port, address = '0.0.0.0') => Promise.resolve(!this.#host.holderOf(address, port)),
       readHosts: () => Promise.resolve(this.hosts),

@@ -81,6 +81,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   // They change the machine itself: agent/packet-filter/isolation.real.test.ts.
   write_packet_filter: 'simulated',
   remove_packet_filter: 'simulated',
+  allow_local_calls: 'simulated',
   write_hosts: 'simulated',
   write_resolv_conf: 'simulated',
   // Needs a Caddy that the agent has not started.

@@ -1,8 +1,12 @@
-// mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars see them.
+// mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and its kernel see them.
 import type { Command } from '@commander-js/extra-typings';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { defaultConfigFile } from '#model/node-files.ts';
+import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/sidecar-view.ts';
+import { withServices } from '#plan/shared/local-connections.ts';
+import type { UnitNetwork } from '#plan/shared/unit.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { listLocalConnections, readForwarding } from '#platform/system/local-calls.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
@@ -13,7 +17,7 @@ import { type Cell, renderTable } from '#cli/output/table.ts';
 
 /** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
 export function addMeshCommands(program: Command, action: Action, env: Environment): void {
-  const mesh = program.command('mesh').description('show calls on this machine, as its sidecars report them');
+  const mesh = program.command('mesh').description('show calls on this machine');
   const verbs = [
     ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
     ['policies', 'show how calls from and to a service are secured, and by which rule', meshPolicies],
@@ -76,7 +80,9 @@ async function meshPolicies(context: Context, service: string, options: AgentOpt
 }
 
 async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<number> {
-  const live = (await ask<ConnectionView[]>(context, options, `/live?service=${service}`)).flat();
+  const dataDir = await dataDirOf(context, options);
+  const proxied = await askSidecars<ConnectionView[]>(dataDir, `/live?service=${service}`);
+  const live = [...proxied.flat(), ...(await localConnectionsOf(context, dataDir, service))];
   printResult(context, live, () => {
     const now = context.clock.now();
     const rows = live.map((one) => [
@@ -85,11 +91,30 @@ async function meshConnections(context: Context, service: string, options: Agent
       cell(one.target),
       cell(one.transport),
       cell(one.remote),
-      cell(`${Math.round((now - one.since) / 1000)} s`),
+      cell(one.since === undefined ? '' : `${Math.round((now - one.since) / 1000)} s`),
     ]);
     context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
   });
   return exitCodes.done;
+}
+
+/** A call that stays in the kernel has no start time. */
+type LocalView = Omit<ConnectionView, 'since'> & { since?: undefined };
+
+async function localConnectionsOf({ terminal }: Context, dataDir: string, service: string): Promise<LocalView[]> {
+  try {
+    const networks = JSON.parse((await diskFiles.read(pathsOf(dataDir).networks)) ?? '[]') as UnitNetwork[];
+    // Otherwise the agent forwards no calls, and the kernel may be unable to list any.
+    if (networks.length === 0 || (await readForwarding(undefined)) === undefined) return [];
+    return withServices(networks, await listLocalConnections()).flatMap(({ connection: one, source, target }): LocalView[] => {
+      const call = { source, target, transport: `local ${one.protocol}` };
+      if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];
+      return target === service ? [{ ...call, side: 'inbound', remote: `${one.caller}:${one.callerPort}` }] : [];
+    });
+  } catch (thrown) {
+    terminal.err(`warning: could not list the calls that stay in the kernel: ${asPhotonError(thrown).message}\n`);
+    return [];
+  }
 }
 
 /** Prints how the sidecars of this machine secure calls from `source` to `target`. */
@@ -104,7 +129,11 @@ export async function explainLive(context: Context, source: string, target: stri
   return exitCodes.done;
 }
 
-async function ask<T>({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions, path: string): Promise<T[]> {
+async function ask<T>(context: Context, options: AgentOptions, path: string): Promise<T[]> {
+  return askSidecars<T>(await dataDirOf(context, options), path);
+}
+
+async function dataDirOf({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions): Promise<string> {
   const { dataDir, cluster } = await readAgentSettings(agentConfig, env).catch((error: unknown) => {
     throw new PhotonError('invalid_config', `could not query the sidecars of this machine: ${asPhotonError(error).message}`, {
       where: agentConfig,
@@ -118,7 +147,7 @@ async function ask<T>({ clusterId }: Context, { agentConfig = defaultConfigFile,
       next: `Run the command on a node of ${clusterId}, or name the configuration file of its agent with --agent-config`,
     });
   }
-  return askSidecars<T>(dataDir, path);
+  return dataDir;
 }
 
 async function policiesOf(

@@ -1,8 +1,11 @@
 // Explains how the policies treat a call between two services.
-import type { ClusterMeta, MTLSPolicy, Service } from '#model/generated.ts';
+import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
+import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/security/local-calls.ts';
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -30,6 +33,10 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   identified: boolean;
   /** False if the target has no sidecar, so that nothing enforces its access. */
   enforced: boolean;
+  /** TCP and UDP calls stay in the kernel, without encryption, if all ready instances of the target are on the caller's node. */
+  local: boolean;
+  /** The node on which that is so now. */
+  local_node?: string;
   /** Rules that open the target to callers without an identity. */
   anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
 }
@@ -49,8 +56,9 @@ export async function explainPolicy(
     listKind(context, 'policy'),
   ]);
   const warnings = found ? [] : [await unknownService(context, target)];
-  if (![anyService, peopleCaller, reservedService].includes(source) && !(await readOne(context, 'service', [source])))
-    warnings.push(await unknownService(context, source));
+  const isService = ![anyService, peopleCaller, reservedService].includes(source);
+  const calling = isService ? await readOne(context, 'service', [source]) : undefined;
+  if (isService && !calling) warnings.push(await unknownService(context, source));
   const targetService: PolicyTarget = found && (found.ok ? (found.entry.record as Service) : 'unknown');
   const { environment } = meta;
   const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
@@ -71,6 +79,9 @@ export async function explainPolicy(
     warnings.push(
       `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
     );
+  const [from, to] = [calling, found].map((one) => one && (entryOf(one)?.record as Service | undefined));
+  const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
+  const node = local ? await sharedNode(context, source, target) : undefined;
   const invalid = policies.filter(({ ok }) => !ok).flatMap(idsOfFound);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -85,9 +96,30 @@ export async function explainPolicy(
     ...accessFor(identified ? source : undefined),
     identified,
     enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
+    local: local && node?.policy?.local_calls !== false,
+    ...(node && node.policy?.local_calls !== false && { local_node: node.node_id }),
     anonymous_openings: openings,
     warnings,
   };
+}
+
+function isBridged(service: Service | undefined): service is Service {
+  return service?.run !== undefined && abilitiesOf(service.run).hasOwnNetwork && meshModeOf(service) === 'agent';
+}
+
+function hasLocalPorts(service: Service): boolean {
+  return hasEveryPort(service) || [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp');
+}
+
+/** The node with all ready instances of the target, if the source runs there too. */
+async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
+  const instancesOf = async (service: string): Promise<ServiceInstance[]> =>
+    (await listKind(context, 'instance', [service])).flatMap((one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? []);
+  const [callers, called] = await Promise.all([instancesOf(source), instancesOf(target)]);
+  const id = readyOnOneNode(called)[0]?.node_id;
+  if (id === undefined || !callers.some(({ node_id: other }) => other === id)) return undefined;
+  const found = await readOne(context, 'node', [id]);
+  return found && (entryOf(found)?.record as Node | undefined);
 }
 
 async function unknownService(context: OpContext, name: string): Promise<string> {

@@ -35,6 +35,8 @@ const rules: Rules = {
     abilitiesOf(run).hasImage ? registriesOf(run.image, digest).find((host) => !allowed.includes(host)) : undefined,
   // Only the agent can check signatures, once it has the image.
   signed_by: () => undefined,
+  // It decides the way of calls.
+  local_calls: () => undefined,
   // These limit people, not instances.
   logs: () => undefined,
   tunnel: () => undefined,

@@ -135,7 +135,7 @@ export interface InstanceMemory {
   watch?: 'on' | 'undecided';
   /** How a task of a job ended. */
   taskEnd?: TaskEnd;
-  /** Open inbound connections in the sidecar's last report; absent if the sidecar does not answer. */
+  /** Open inbound connections, through the sidecar and in the kernel; absent if one of them does not answer. */
   inbound?: number;
   /** The ports at which a container of a stack listens now; absent if there are none. */
   listening?: readonly number[];
@@ -365,6 +365,7 @@ export type NodeAction =
   /** `range`: the virtual addresses, if they belong to this machine. */
   | (Action<'write_packet_filter'> & { rules: string; range?: string })
   | (Action<'remove_packet_filter'> & { range: string })
+  | Action<'allow_local_calls'>
   | (Action<'write_hosts'> & { content: string })
   | (Action<'write_resolv_conf'> & { content: string })
   | Action<'renew_identity'>

@@ -3,6 +3,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { tablePrefix } from '#plan/node/packet-filter/packet-filter.ts';
+import { seenSet } from '#plan/node/packet-filter/local-rules.ts';
 import { trustedUsers } from '#plan/node/packet-filter/rules.ts';
 import { afterFailure, type Backoff, crashBackoff } from '#plan/shared/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -16,7 +17,7 @@ const noRoute = /No such process/;
 const reportEveryMs = 1000;
 
 interface Listed {
-  nftables: { table?: { name: string } }[];
+  nftables: { table?: { name: string }; set?: { elem?: { elem: { val: { concat: [string, string] } } }[] } }[];
 }
 
 async function run(
@@ -54,13 +55,23 @@ export async function expectedTable(table: string, script: string): Promise<stri
   return normalized(out);
 }
 
-/** Without what differs between two writes of the same rules: handles, and the order of elements. */
+/** Without what differs between two writes of the same rules: handles, the order of elements, and the calls that the kernel has noted. */
 function normalized(listing: string): string {
   const normalize = (key: string, value: unknown): unknown => {
     if (key === 'handle') return undefined;
+    if (key === 'set' && (value as { name?: string }).name === seenSet) return seenSet;
     return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
   };
   return JSON.stringify(JSON.parse(listing, normalize));
+}
+
+/** The calls that the kernel has noted in the table; empty if it forwards none. */
+export async function listNotedCalls(table: string): Promise<{ bridge: string; address: string }[]> {
+  const { out, error } = await run('nft', ['-j', 'list', 'set', 'inet', table, seenSet]);
+  if (error !== undefined && noTable.test(error)) return [];
+  if (error !== undefined) throw failure('nft', error);
+  const elements = (JSON.parse(out) as Listed).nftables.flatMap(({ set }) => set?.elem ?? []);
+  return elements.map(({ elem }) => ({ bridge: elem.val.concat[0], address: elem.val.concat[1] }));
 }
 
 /** Runs a script for `nft -f` in one transaction. */
@@ -86,12 +97,17 @@ export async function addLocalRange(range: string): Promise<void> {
   if (error !== undefined) throw failure('ip', error);
 }
 
-/** Keeps the route if a table of another agent is left. */
-export async function removeLocalRange(range: string, table: string): Promise<void> {
+/** Whether another agent of this machine has a table. */
+export async function hasOtherTables(table: string): Promise<boolean> {
   const { out, error } = await run('nft', ['-j', 'list', 'tables']);
   if (error !== undefined) throw failure('nft', error);
   const names = (JSON.parse(out) as Listed).nftables.map((one) => one.table?.name ?? '');
-  if (names.some((name) => name !== table && name.startsWith(tablePrefix))) return;
+  return names.some((name) => name !== table && name.startsWith(tablePrefix));
+}
+
+/** Keeps the route if a table of another agent is left. */
+export async function removeLocalRange(range: string, table: string): Promise<void> {
+  if (await hasOtherTables(table)) return;
   const removed = await run('ip', ['route', 'del', 'local', range, 'dev', 'lo']);
   if (removed.error !== undefined && !noRoute.test(removed.error)) throw failure('ip', removed.error);
 }

@@ -21,6 +21,7 @@ import {
 } from '#model/defaults.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
+import { needsSidecars } from '#plan/security/local-calls.ts';
 import {
   heldAddressOf,
   holdShared,
@@ -183,7 +184,7 @@ export function withLocalPorts(instance: ServiceInstance, { mesh }: Pick<Assignm
 /** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */
 export function meshOf(
   use: NodeUse,
-  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'stack' | 'upstreams'>,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'stack' | 'traffic' | 'upstreams'>,
   meshPort: number | undefined,
   run: Run | undefined,
 ): Assignment['mesh'] {
@@ -202,6 +203,7 @@ export function meshOf(
   }
   return {
     mode: 'agent',
+    ...(needsSidecars(service) && { needs_sidecars: true }),
     ...(meshPort !== undefined && { bind: { addr: use.node.ip, port: meshPort } }),
     ...(run && hasEveryPort({ ...service, run }) && { every_port: true }),
     ...(hasControl && shared.control !== undefined && { control: shared.control }),

@@ -10,6 +10,7 @@ import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
 import { sameJson } from '#model/json.ts';
 import { workloadOfAssignment } from '#plan/access/grants.ts';
+import { needsSidecars } from '#plan/security/local-calls.ts';
 import { grantWait } from './grants.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
 import type { RolloutDecision } from './rollout.ts';
@@ -115,7 +116,9 @@ function desiredAssignment(
   const service = entry.record;
   const running = record.desired === 'running' && record.drain_deadline === undefined;
   const plain = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
-  const meshed = record.mesh.mode === 'none' || (plain && record.mesh.control !== undefined && record.mesh.bind !== undefined);
+  const hasSameWay = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);
+  const meshed =
+    record.mesh.mode === 'none' || (plain && hasSameWay && record.mesh.control !== undefined && record.mesh.bind !== undefined);
   const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
   const hasDigest = record.image_digest !== undefined || digest === undefined;
   const ending = record.managed ? endingOf(service) : {};

@@ -1,7 +1,8 @@
 // Plans the packet filter of a node: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
-// sidecar opens it, and until the sidecar has closed it. The rules of confined processes follow the saved state in any case.
+// sidecar opens it, and until the sidecar has closed it. The rules of confined processes follow the saved state in any case, those
+// of local calls the containers that run.
 import { parseCalledName } from '#model/address.ts';
 import { hostPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf, driverOf } from '#model/drivers.ts';
@@ -29,6 +30,8 @@ import { cgroupNameOf, type HostService } from './host-network.ts';
 import { confinedEnding, confinedHeading, confinedText } from './confined.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { internalRule } from './internal.ts';
+import { localCallsText, planDockerRule } from './local-calls.ts';
+import { localHeading } from './local-rules.ts';
 import {
   type FixedPort,
   type LocalCaller,
@@ -179,7 +182,7 @@ export function filterProblem({
 /** Writes the table and the hosts file if they differ from the desired ones; removes them from a deleted node. */
 export function planPacketFilter(snapshot: NodeSnapshot): Steps {
   const { packetFilter, trustLevel } = snapshot;
-  const actions: NodeAction[] = [];
+  const actions = planDockerRule(snapshot);
   if (packetFilter?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, packetFilter));
   else if (packetFilter && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, packetFilter));
   const hosts = packetFilter && (trustLevel === 'trusted' || packetFilter.isNodeDeleted) ? hostsText(snapshot, packetFilter) : undefined;
@@ -191,14 +194,18 @@ export function planPacketFilter(snapshot: NodeSnapshot): Steps {
 function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot): NodeAction[] {
   if (!packetFilter.view.known) return [];
   const { isLocal, table, written } = packetFilter.view.value;
-  const [previous = table === 'absent' ? noOtherRules : ''] = written?.rules.split(confinedHeading) ?? [];
+  const [previous = table === 'absent' ? noOtherRules : ''] = written?.rules.split(new RegExp(`${localHeading}|${confinedHeading}`)) ?? [];
   // Rules from the saved desired state are better than none.
   const mayChange = snapshot.trustLevel === 'trusted' || previous === noOtherRules;
   const others = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? previous;
   // Confined processes also start without the store and without Docker. The table may then have the other rules of a previous agent.
-  const rules = others + confinedText(snapshot, packetFilter, tableOf(snapshot.clusterId, snapshot.nodeId));
   const isPartial = others === '' || others === noOtherRules;
   const range = isPartial ? undefined : rangeOf(packetFilter);
+  const name = tableOf(snapshot.clusterId, snapshot.nodeId);
+  // Only the other rules make a bridge prove its service.
+  const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => others.includes(`"${bridge}"`));
+  const local = localCallsText(snapshot, packetFilter, { table: name, networks, hasNames: range !== undefined });
+  const rules = others + local + confinedText(snapshot, packetFilter, name);
   const isIntact = table === 'current' || (others === '' && table === 'changed');
   if ((isPartial && rules === others) || (isIntact && rules === written?.rules && (range === undefined || isLocal))) return [];
   const reason =

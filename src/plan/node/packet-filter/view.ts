@@ -1,5 +1,6 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
 import type { UnitNetwork } from '#plan/shared/unit.ts';
+import type { ByTarget } from './local-targets.ts';
 
 /** The packet filter as the agent read it from the kernel. */
 export interface FilterView {
@@ -15,6 +16,8 @@ export interface FilterView {
   otherBridges?: readonly string[];
   /** The lowest port that the kernel gives to a socket that names none. */
   firstClientPort?: number;
+  /** Whether Docker's rules pass calls between its bridges. Absent if this machine cannot forward them, or cannot list them. */
+  forwarding?: 'closed' | 'open';
 }
 
 /** A cgroup of version 2. */
@@ -46,6 +49,8 @@ export interface PacketFilterSnapshot {
   addresses: ReadonlyMap<string, string>;
   /** Virtual addresses at which only the ports in `addresses` lead to the service. Absent: none. */
   exactAddresses?: readonly string[];
+  /** For calls that stay in the kernel: the allowed callers, and the ready instances if all are on this node. Absent: unknown. */
+  local?: { callers: ByTarget; ready: ByTarget } | undefined;
   /** Port for names of each sidecar process. */
   namesPorts: ReadonlyMap<string, number>;
   /** Whether an operator has removed this node from the cluster. */

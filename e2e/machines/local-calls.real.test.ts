@@ -1,0 +1,223 @@
+// Calls between containers of one machine stay in the kernel, with real packets beside Docker's own rules.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import { type InstalledCluster, installCluster } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+import { type Machine, quote } from './machine.ts';
+
+let cluster: InstalledCluster;
+let machine: Machine;
+
+const stops = 'trap exit TERM;';
+const caller = (name: string): Manifest =>
+  serviceOf(
+    name,
+    { protocol: 'tcp', ports: {}, health: { type: 'none' } },
+    { image: busyboxImage, command: ['sh', '-c', `${stops} sleep 9999 & wait`] },
+  );
+
+/** Each TCP port greets with its number and the instance, then repeats what it gets. Port 8080 serves HTTP. */
+function callee(name: string, fields: Manifest = {}, version = '1'): Manifest {
+  const ports = 'for port in 5000 5001 5002; do nc -ll -p $port -e sh -c "echo $port $PHOTONCLOUD_INSTANCE; exec cat" & done;';
+  const command = ['sh', '-c', `${stops} httpd -p 8080 -h /www; ${ports} wait`];
+  const extra = [{ port: 5001 }, { port: 8080, protocol: 'http' }];
+  const health = { type: 'tcp', interval_s: 1 };
+  const shared = { protocol: 'tcp', ports: { tcp: 5000 }, extra_ports: extra, health, drain_s: 3000, update: { order: 'start-first' } };
+  return serviceOf(name, { ...shared, ...fields }, { image: busyboxImage, command, env: { VERSION: version } });
+}
+
+const policy = (target: string, fields: Manifest = { access: 'allow' }): Manifest => ({
+  kind: 'MTLSPolicy',
+  policy_id: `front-${target}`,
+  environment: 'prod',
+  source_service: 'front',
+  target_service: target,
+  ...fields,
+});
+
+before(async () => {
+  cluster = await installCluster({ name: 'local-calls' });
+  machine = cluster.first;
+  const callees = [callee('db', { replicas: 2 }), callee('shop-mq', { stack: 'shop' })];
+  await cluster.admin.apply([caller('front'), caller('stranger'), ...callees, policy('db'), policy('shop-mq')]);
+  await Promise.all(
+    Object.entries({ front: 1, stranger: 1, db: 2, 'shop-mq': 1 }).map(([name, count]) => readyInstances(cluster, name, count)),
+  );
+  await Promise.all([forwarded('db', 2), forwarded('shop-mq', 1)]);
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+const idsOf = (service: string): string => `$(docker ps -q --filter label=photoncloud.service=${service})`;
+const addressesOf = async (service: string): Promise<string[]> =>
+  (await machine.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${idsOf(service)}`)).trim().split('\n');
+const inside = async (service: string, line: string): Promise<string> =>
+  (await machine.run(`docker exec ${idsOf(service)} sh -c ${quote(line)}`)).stdout.trim();
+const greeting = (service: string, host: string, port: number): Promise<string> => inside(service, `nc -w 3 ${host} ${port} </dev/null`);
+const ctl = async (...args: string[]): Promise<string> => (await cluster.admin.ctl(args)).stdout;
+
+/** Waits until the rules lead to this many containers of the service. */
+function forwarded(service: string, count: number): Promise<boolean> {
+  return waitFor(`rules for ${count} containers of ${service}`, async () => {
+    const [rules, addresses] = [await machine.must('nft list ruleset inet'), await addressesOf(service)];
+    return addresses.filter((address) => new RegExp(`dnat ip to ${address}\\b`).test(rules)).length === count;
+  });
+}
+
+let opened = 0;
+
+/** An open connection of `front`. Its client ends when the connection does. */
+async function open(host: string, port: number) {
+  const pipe = `/tmp/pipe-${++opened}`;
+  const client = machine.start(`docker exec ${idsOf('front')} sh -c 'mkfifo ${pipe}; exec nc ${host} ${port} <>${pipe}'`);
+  const instance = await waitFor('the greeting', () => /^\d+ (\S+)\n/.exec(client.output())?.[1]);
+  const echoes = async (word: string): Promise<void> => {
+    await inside('front', `echo ${word} 1<>${pipe}`);
+    await waitFor(`the echo of ${word}`, () => client.output().includes(word));
+  };
+  return { instance, echoes, ended: client.ended, close: () => inside('front', 'killall nc') };
+}
+
+/** Whether `mesh connections` has a TCP connection from `front` that stays in the kernel. */
+const isLocal = async (service: string): Promise<boolean> =>
+  new RegExp(`^inbound +front +${service} +local tcp `, 'm').test(await ctl('mesh', 'connections', service));
+
+/** Runs `calls` while the sidecar is stopped. Names do not resolve then, so it gets the virtual addresses. */
+async function withoutSidecar(calls: (db: string, mq: string) => Promise<void>): Promise<void> {
+  const [db = '', mq = ''] = await Promise.all(['db', 'shop-mq'].map(virtualAddress));
+  const signal = (name: string) => machine.must(`kill -${name} $(pgrep -u 65901)`);
+  await signal('STOP');
+  try {
+    await calls(db, mq);
+  } finally {
+    await signal('CONT');
+  }
+}
+
+const virtualAddress = async (name: string): Promise<string> =>
+  /Name:.*Address: (\S+)/s.exec(await inside('front', `nslookup -type=a ${name}.`))?.[1] ?? assert.fail(`${name} has no address`);
+
+test('TCP needs no sidecar: any port leads to the main one, in a stack to itself, and instances share the calls', () =>
+  withoutSidecar(async (db, mq) => {
+    const greetings = [await greeting('front', db, 5002), await greeting('front', db, 1)];
+    assert.deepEqual(greetings.toSorted(), (await instances(cluster, 'db')).map(({ instance_id: id }) => `5000 ${id}`).sort());
+    assert.match(await greeting('front', db, 5001), /^5001 db-/);
+    assert.match(await greeting('front', mq, 5002), /^5002 shop-mq-/);
+    assert.equal(await greeting('front', mq, 1), '');
+    for (const host of [db, mq]) assert.equal(await inside('front', `timeout 2 wget -qO- http://${host}:8080/healthz`), '');
+  }));
+
+test('HTTP passes the sidecars; a caller without a policy reaches nothing, and no caller the address of a container', async () => {
+  for (const host of ['db', 'shop-mq']) {
+    assert.equal(await inside('front', `wget -qO- http://${host}:8080/healthz`), 'ok');
+    assert.equal(await greeting('stranger', host, 5000), '');
+  }
+  const [address = ''] = await addressesOf('shop-mq');
+  assert.equal(await greeting('front', address, 5000), '');
+});
+
+test('mesh connections and policy explain show a local call, and it survives new rules and a restart of the agent', async () => {
+  const connection = await open('db', 5000);
+  assert.ok(await isLocal('db'));
+  assert.match(await ctl('policy', 'explain', 'front', 'db'), /local +on node-1, .* not encrypted/);
+  assert.doesNotMatch(await ctl('policy', 'explain', 'stranger', 'db'), /local/);
+  const handle = (): Promise<string> => machine.must('nft -a list ruleset inet | grep "^table inet photoncloud_"');
+  const before = await handle();
+  await machine.must('systemctl stop photoncloud-agent');
+  await connection.echoes('stopped');
+  await machine.must('systemctl start photoncloud-agent');
+  await waitFor('new rules', async () => (await handle()) !== before);
+  await connection.echoes('restarted');
+  await connection.close();
+});
+
+test('without a controller, a policy that denies ends an idle connection and refuses new ones, and other calls continue', async (t) => {
+  const [denied, other] = [await open('db', 5000), await open('shop-mq', 5002)];
+  await machine.must('systemctl stop photoncloud-controller');
+  await cluster.admin.apply([policy('db', { access: 'deny' })]);
+  const appliedAt = performance.now();
+  await denied.ended;
+  t.diagnostic(`the connection ended ${Math.round(performance.now() - appliedAt)} ms after apply`);
+  assert.equal(await greeting('front', 'db', 5000), '');
+  await other.echoes('still');
+  await other.close();
+  await cluster.admin.apply([policy('db')]);
+  await forwarded('db', 2);
+  await machine.must('systemctl start photoncloud-controller');
+});
+
+test('the rules alone stop the data of a connection whose pair they no longer have', async () => {
+  const connection = await open('db', 5000);
+  await machine.must(`systemctl stop photoncloud-agent; nft flush set inet $(nft list tables | grep -o "photoncloud_.*") local_pairs`);
+  await inside('front', `echo secret 1<>/tmp/pipe-${opened}`);
+  // The column after the timer counts retransmissions. Without br_netfilter, the caller gets a reset instead.
+  const isStopped = async () => !/:1388 01 \S+ \S+ 0000000[01] /.test(await inside('front', 'cat /proc/net/tcp'));
+  await waitFor('the packet to be refused', isStopped);
+  await connection.close();
+  assert.doesNotMatch((await connection.ended).stdout, /secret/);
+  await machine.must('systemctl start photoncloud-agent');
+  await waitFor('a call', async () => (await greeting('front', 'db', 5000)) !== '');
+});
+
+test('a strict policy, and mtls_required, end local calls; new ones use mTLS', async () => {
+  const strict = policy('db', { access: 'allow', mode: 'strict', mtls_required: true });
+  const changes = { db: strict, 'shop-mq': callee('shop-mq', { stack: 'shop', mtls_required: true }) };
+  for (const [service, change] of Object.entries(changes)) {
+    const local = await open(service, 5000);
+    assert.ok(await isLocal(service));
+    await cluster.admin.apply([change]);
+    await local.ended;
+    const proxied = await open(service, 5000);
+    assert.ok(!(await isLocal(service)));
+    assert.match(await ctl('mesh', 'connections', service), /mtls/);
+    assert.doesNotMatch(await ctl('policy', 'explain', 'front', service), /local/);
+    await proxied.close();
+  }
+  await cluster.admin.apply([callee('shop-mq', { stack: 'shop', mtls_required: false })]);
+  await forwarded('shop-mq', 1);
+});
+
+test('a drain waits for a local connection, while new calls and a running UDP flow reach the next instance', async () => {
+  const connection = await open('shop-mq', 5002);
+  const [front = ''] = (await machine.must(`docker inspect -f '{{.State.Pid}}' ${idsOf('front')}`)).split('\n');
+  const flow = `exec 3<>/dev/udp/${await virtualAddress('shop-mq')}/7000; while sleep 0.2; do echo . >&3; done 2>/dev/null`;
+  machine.start(`nsenter --net --target ${front} bash -c ${quote(flow)}`);
+  const getsUdp = (): Promise<boolean> =>
+    waitFor('UDP packets', async () => {
+      const newest = `$(docker ps -lq --filter label=photoncloud.service=shop-mq)`;
+      return Number(/^Udp: \d+ (\d+)/m.exec(await machine.must(`docker exec ${newest} cat /proc/net/snmp`))?.[1]) > 0;
+    });
+  await getsUdp();
+  const stateOf = async () => (await instances(cluster, 'shop-mq')).find(({ instance_id: id }) => id === connection.instance)?.state;
+  await cluster.admin.apply([callee('shop-mq', { stack: 'shop' }, '2')]);
+  await waitFor('the drain', async () => (await stateOf()) === 'draining');
+  await waitFor(
+    'the next instance',
+    async () => (await greeting('front', 'shop-mq', 5002)).startsWith('5002 ') && (await forwarded('shop-mq', 1)),
+  );
+  assert.doesNotMatch(await greeting('front', 'shop-mq', 5002), new RegExp(connection.instance));
+  await getsUdp();
+  // A drain that began later has ended, so only the connection keeps this one open.
+  await cluster.admin.apply([callee('db', { replicas: 1 })]);
+  await waitFor('the later drain', async () => (await instances(cluster, 'db')).length === 1);
+  await connection.echoes('draining');
+  assert.equal(await stateOf(), 'draining');
+  await connection.close();
+  await waitFor('the end of the drain', async () => (await stateOf()) === undefined);
+});
+
+test('policy suggest has a short local call, also after new rules; a node can ask for the sidecars', async () => {
+  await cluster.admin.apply([{ ...policy('db'), policy_id: 'all', source_service: '*', target_service: '*' }, caller('cron')]);
+  await readyInstances(cluster, 'cron', 1);
+  await withoutSidecar(async (_db, mq) => void (await waitFor('a call', async () => (await greeting('cron', mq, 5002)) !== '')));
+  await ctl('delete', 'policy', 'all');
+  await waitFor('the suggestion', async () => /source_service: cron\ntarget_service: shop-mq/.test(await ctl('policy', 'suggest')));
+
+  const local = await open('shop-mq', 5000);
+  await cluster.configureAgent(machine, { policy: { local_calls: false } });
+  await local.ended;
+  await open('shop-mq', 5000);
+  assert.ok(!(await isLocal('shop-mq')));
+});

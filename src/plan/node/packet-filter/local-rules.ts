@@ -1,0 +1,112 @@
+// Writes the rules that forward calls between the bridges of one machine (ADR 15), and reads them back. Pure.
+// Guarantees: every packet of such a call is checked against the allowed pairs of bridges, so a call ends with its permission. The state of
+// a call is in the kernel's table of connections, and survives a replacement of these rules.
+import { sha256Hex } from '#model/digest.ts';
+
+export const localHeading = '# local calls\n';
+/** Bit of the connection mark: the packet filter of an agent forwards this call. */
+export const localMark = '0x40000000';
+/** The set in which the kernel notes the bridge and the virtual address of each new call. */
+export const seenSet = 'local_seen';
+
+/** A container's address, and its port if the called one changes. */
+export interface Destination {
+  address: string;
+  port?: number;
+}
+
+/** The way from a virtual address to containers. */
+export interface LocalRoute {
+  /** The virtual address. */
+  address: string;
+  /** Bridges. */
+  callers: readonly string[];
+  /** TCP ports with their own destinations. Without any, the sidecar gets the call. */
+  ports: ReadonlyMap<number, readonly Destination[]>;
+  /** For all other ports. */
+  others: readonly Destination[];
+  /** Whether `others` also get UDP. */
+  hasUdp: boolean;
+}
+
+const marked = `ct mark & ${localMark} != 0`;
+const pairsLine = /^ {2}set local_pairs .* elements = \{ (.*) \};/m;
+
+/** An element of `pairsIn`. */
+export const pairOf = (caller: string, target: string): string => `"${caller}" . "${target}"`;
+
+const list = (elements: readonly string[]): string => `{ ${elements.toSorted().join(', ')} }`;
+const from = ({ address, callers }: LocalRoute): string => `ip daddr ${address} iifname ${list(callers.map((name) => `"${name}"`))}`;
+
+function chain(name: string, hook: string, rules: readonly string[]): string[] {
+  return [`  chain ${name} {`, `    type ${hook}; policy accept;`, ...rules.map((rule) => `    ${rule}`), '  }'];
+}
+
+/** A script that follows that of `tableText`. `pairs`: results of `pairOf`. */
+export function localText(table: string, pairs: readonly string[], routes: readonly LocalRoute[]): string {
+  const body = [
+    `  set local_pairs { type ifname . ifname;${pairs.length === 0 ? '' : ` elements = ${list(pairs)};`} }`,
+    // Before the chain that accepts all open connections.
+    ...chain('local_forward', 'filter hook forward priority -2', [
+      `ct mark & ${localMark} == 0 accept`,
+      'ct direction original iifname . oifname @local_pairs accept',
+      'ct direction reply oifname . iifname @local_pairs accept',
+      // The tables of all agents on a machine share the mark.
+      'iifname != @bridges oifname != @bridges accept',
+      'tcp flags & rst != 0 accept',
+      'meta l4proto tcp reject with tcp reset',
+      'reject',
+    ]),
+    // A late packet is not translated. The machine would answer it with a reset, which ends the whole call.
+    ...chain('local_input', 'filter hook input priority -2', ['iifname @bridges ct state invalid meta l4proto tcp drop']),
+    ...(routes.length === 0 ? [] : routeChains(routes)),
+  ];
+  return `${localHeading}table inet ${table} {\n${body.join('\n')}\n}\n`;
+}
+
+function routeChains(routes: readonly LocalRoute[]): string[] {
+  const withUdp = routes.filter(({ hasUdp }) => hasUdp);
+  return [
+    `  set ${seenSet} { type ifname . ipv4_addr; size 65535; flags dynamic,timeout; timeout 10m; }`,
+    ...(withUdp.length === 0 ? [] : chain('local_flows', 'filter hook prerouting priority raw', zoneRules(withUdp))),
+    // Before the chain that leads all calls to the sidecar.
+    ...chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
+    // The app sees its gateway, as for calls of the sidecar. Docker 28 would drop an answer to a container on another bridge.
+    ...chain('local_sources', 'nat hook postrouting priority 98', [`${marked} oifname @bridges masquerade`]),
+  ];
+}
+
+/** A UDP flow keeps its destination as long as the caller sends. In another zone it is a new flow, and reaches the current containers. */
+function zoneRules(routes: readonly LocalRoute[]): string[] {
+  const zoneOf = ({ others }: LocalRoute): number => (Number.parseInt(sha256Hex(JSON.stringify(others)).slice(0, 8), 16) % 65_535) + 1;
+  return ['meta l4proto != udp accept', ...routes.map((route) => `${from(route)} ct original zone set ${zoneOf(route)}`)];
+}
+
+function routeRules(route: LocalRoute): string[] {
+  const towards = (match: string, destinations: readonly Destination[]): string[] => [
+    ...(destinations.length === 0 ? [] : [`${from(route)} ${match} update @${seenSet} { iifname . ip daddr }`]),
+    ...destinations.map(({ address, port }, at) => {
+      // Each rule takes its share of what the previous ones have left.
+      const share = at < destinations.length - 1 ? ` numgen inc mod ${destinations.length - at} == 0` : '';
+      return `${from(route)} ${match}${share} ct mark set ct mark | ${localMark} dnat ip to ${address}${port === undefined ? '' : `:${port}`}`;
+    }),
+  ];
+  return [
+    ...[...route.ports]
+      .sort(([a], [b]) => a - b)
+      .flatMap(([port, to]) =>
+        to.length === 0 ? [`ip daddr ${route.address} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to),
+      ),
+    ...towards(`meta l4proto ${route.hasUdp ? '{ tcp, udp }' : 'tcp'}`, route.others),
+  ];
+}
+
+/** The allowed pairs of bridges in a script. */
+export function pairsIn(rules: string): Set<string> {
+  return new Set(pairsLine.exec(rules)?.[1]?.split(', '));
+}
+
+/** Whether a script forwards new calls to the container at this address. */
+export function leadsTo(rules: string, address: string): boolean {
+  return ['\n', ':'].some((end) => rules.includes(`${localMark} dnat ip to ${address}${end}`));
+}

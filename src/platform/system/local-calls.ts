@@ -1,0 +1,62 @@
+// Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
+// Guarantees: adds one rule to that chain, which all agents of the machine share, and changes no other rule.
+import { access, readFile } from 'node:fs/promises';
+import { PhotonError } from '#model/errors.ts';
+import { localMark } from '#plan/node/packet-filter/local-rules.ts';
+import type { FilterView } from '#plan/node/packet-filter/view.ts';
+import { type LocalConnection, parseLocalConnections } from '#plan/shared/local-connections.ts';
+import { runTool } from './exec.ts';
+
+const chain = 'DOCKER-USER';
+const rule = `-m connmark --mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
+/** Some distributions build their kernel without it. */
+const connectionsFile = '/proc/net/nf_conntrack';
+/** The kernel limits the size of a filter. */
+const peersAtOnce = 200;
+
+const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
+const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
+  attempt.then(
+    () => true,
+    () => false,
+  );
+
+/** Whether this machine can forward calls between Docker's bridges, and list them. `previous` stays while another program locks iptables. */
+export async function readForwarding(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
+  if ((await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8').catch(() => '')).trim() !== '1') return undefined;
+  if (!(await succeeds(access(connectionsFile))) && !(await succeeds(runTool('conntrack', ['--version'])))) return undefined;
+  const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
+  if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');
+  return out.includes(`-A ${chain} ${rule}\n`) ? 'open' : 'closed';
+}
+
+/** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */
+export async function addDockerRule(): Promise<void> {
+  if ((await iptables('-C', chain, ...rule.split(' '))).status === 0) return;
+  const { status, error } = await iptables('-I', chain, ...rule.split(' '));
+  if (status !== 0)
+    throw new PhotonError('filter_failed', `could not add a rule to ${chain}: ${error.trim()}`, {
+      next: "Calls on this machine pass the sidecars. To keep that, set policy.local_calls = false in the agent's configuration",
+    });
+}
+
+/** A missing rule, chain or tool is no error. */
+export async function removeDockerRule(): Promise<void> {
+  await succeeds(iptables('-D', chain, ...rule.split(' ')));
+}
+
+/** Of all agents on this machine. Rejects if the machine cannot list them. */
+export async function listLocalConnections(): Promise<LocalConnection[]> {
+  // The tool lets the kernel choose the entries; the file has all connections of the machine.
+  const listed = await runTool('conntrack', ['-L', '-f', 'ipv4', '--mark', `${localMark}/${localMark}`]).catch(() => undefined);
+  return parseLocalConnections(listed?.status === 0 ? listed.out : await readFile(connectionsFile, 'utf8'));
+}
+
+/** Closes the TCP sockets with these peers in the network of a process. Each peer gets a reset. */
+export async function resetConnections(pid: number, peers: readonly string[]): Promise<void> {
+  for (let at = 0; at < peers.length; at += peersAtOnce) {
+    const filter = peers.slice(at, at + peersAtOnce).map((peer) => `dst ${peer}`);
+    const { status, error } = await runTool('nsenter', ['--net', `--target=${pid}`, 'ss', '--kill', '-Htn', filter.join(' or ')]);
+    if (status !== 0) throw new PhotonError('filter_failed', `ss failed: ${error.trim()}`);
+  }
+}

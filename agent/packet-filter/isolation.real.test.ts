@@ -258,7 +258,7 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
   const bridges = [web, db].map(({ bridge, subnet, gateway }) => ({ bridge, subnet, gateway }));
   await peers.root.ask({ do: 'write', rules: tableText({ ...others, bridges, callers: [] }), range });
   assert.equal(await peers.web.knock('10.211.0.5', 5432), 'silent');
-  assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'silent');
+  assert.equal(await peers.worker.knock('10.211.0.5', 5432), 'refused');
   impostor.kill();
 });
 

@@ -2,29 +2,32 @@
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { IngressTable } from '#model/generated.ts';
+import { addressesOf } from '#plan/node/caddy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
 
 /** The default: the agent does not know the settings of a controller. */
 const controllerHealth = ':9100';
-const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => namesPortRange.first + at);
+const namesPorts = Array.from({ length: namesPortRange.count }, (_, at) => [namesPortRange.first + at, 'the sidecar'] as const);
 
 /** `table`: the routes of this node, if it serves any. */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints'>,
   table: IngressTable | undefined,
-): number[] {
-  const addresses = [
-    ...(storeEndpoints?.() ?? cluster.endpoints).filter(isHere),
-    ...(controllers?.apis() ?? []).filter(isHere).flatMap((one) => [one, controllerHealth]),
-    ...(api.enabled ? [api.listen] : []),
-    health.listen,
-    mesh.health_listen,
-    ...(table && caddy.mode !== 'off' ? [caddy.admin, ...(table.listen.length > 0 ? table.listen : caddy.listen)] : []),
-  ];
-  return [...addresses.flatMap((one) => /:(\d+)\/?$/.exec(one)?.slice(1).map(Number) ?? []), ...namesPorts];
+): Map<number, string> {
+  const apis = (controllers?.apis() ?? []).filter(isHere);
+  const addresses = {
+    'the store': (storeEndpoints?.() ?? cluster.endpoints).filter(isHere),
+    'the controller': apis.flatMap((one) => [one, controllerHealth]),
+    'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
+    'the sidecar': [mesh.health_listen],
+    Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...addressesOf(table, caddy)] : [],
+  };
+  const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
+  const named = Object.entries(addresses).flatMap(([name, all]) => all.flatMap(portsIn).map((port) => [port, name] as const));
+  return new Map([...namesPorts, ...named]);
 }
 
 /** A host name may lead to any machine. */

@@ -95,7 +95,7 @@ async function removeService(cluster: Cluster): Promise<void> {
     `Host: ${publicHost}`,
     `http://${ingress?.ip}:${ingress?.ingressPort}/`,
   ]);
-  check(out.stdout === '404', 'the public host name answers 404');
+  check(out.stdout === '000', 'without a route, Caddy has closed its port');
 }
 
 async function show(cluster: Cluster): Promise<void> {

@@ -128,20 +128,12 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
       ],
     },
   ],
-  ['ports: ["8080:80"]', { host_port: 8080 }],
-  ['ports: ["0.0.0.0:8080:80/tcp"]', { host_port: 8080 }],
+  ['ports: ["8080:80"]', { publish: [{ host_port: 8080, port: 80 }] }],
   [
-    'ports: ["8080:80", "8443:443", "9000:9000"]',
-    { host_port: 8080 },
-    {
-      extra_ports: [
-        { port: 443, protocol: 'tcp', host_port: 8443 },
-        { port: 9000, protocol: 'tcp', host_port: 9000 },
-      ],
-    },
+    'ports: [{ target: 80, published: "8080", app_protocol: http }]',
+    { publish: [{ host_port: 8080, port: 80 }] },
+    { protocol: 'http', ports: { http: 80 } },
   ],
-  ['ports: ["8000-8001:80-81"]', { host_port: 8000 }, { extra_ports: [{ port: 81, protocol: 'tcp', host_port: 8001 }] }],
-  ['ports: [{ target: 80, published: "8080", app_protocol: http }]', { host_port: 8080 }, { protocol: 'http', ports: { http: 80 } }],
   ['healthcheck: { disable: true }', {}, { health: { type: 'none' } }],
   ['healthcheck: { test: [NONE] }', {}, { health: { type: 'none' } }],
   ['healthcheck: { disable: false }', {}, { health: { type: 'image' } }],
@@ -239,7 +231,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['runtime: other', /^compose.yaml:5: web: runtime is refused: the engine of the machine decides/],
   ['network_mode: "service:db"', /network_mode is refused/],
   ['pid: "service:db"', /pid is refused/],
-  ['network_mode: host\nports: ["8080:80"]', /the published port of 80 is ignored: on the machine's network/],
+  ['network_mode: host\nports: ["8080:80"]', /the published port 8080 is ignored: on the machine's network/],
   [
     'enviroment: [A=b]',
     /^compose.yaml:5: web.enviroment is refused: it is not a field of the Compose Specification; did you mean environment\?$/,
@@ -247,7 +239,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['ports: 80', /^compose.yaml:5: web.ports is refused: it must be a list/],
   ['healthcheck: { test: [curl, localhost] }', /healthcheck.test is refused: a list must start with CMD/],
   ['extra_hosts: { a: [10.0.0.1, 10.0.0.2] }', /extra_hosts.a: 10.0.0.2 is ignored/],
-  ['ports: ["8000-8001:80"]', /the range 8000-8001:80 is ignored: only its first port counts/],
+  ['ports: ["8000-8001:80"]', /the range 8000-8001 is ignored: only its first port counts/],
   ['healthcheck:\n  retries: 3\n  tets: a', /^compose.yaml:7: web.healthcheck.tets is refused: .*did you mean test/],
   ['command: a "b', /command is refused: a quote has no end/],
   ['env_file: none.env', /env_file is refused: there is no text file none.env/],
@@ -280,11 +272,12 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['volumes: [{ type: volume, source: data, target: /a, volume: { subpath: b } }]', /subpath is refused/],
   ['configs: [nothing]', /configs.nothing is refused/],
   ['secrets: [password]', /^compose.yaml:\d+: web: secrets.password: each machine that runs the app needs \/app\/password$/],
-  ['ports: ["127.0.0.1:8080:80"]', /the published port 8080 is ignored: .*port-forward/],
-  ['ports: ["8080:80", "8081:80"]', /the published port 8081 is ignored: it leads to port 80, which is already published at 8080/],
-  ['ports: [80]', /the published port 80 is ignored: it has no fixed number/],
-  ['ports: ["80:80", "80:80/udp"]', /the port 80\/udp is ignored/],
-  ['ports: ["53:53/udp"]', /the port 53\/udp is refused/],
+  ['ports: ["127.0.0.1::80"]', /the published port 80 is ignored: on a loopback address it needs a number/],
+  ['ports: ["8080:80", "8080:81"]', /is refused: it is the same port of the node .*: 8080\/tcp on all addresses/],
+  ['ports: ["8000-8002:80-81"]', /the published port 8000-8002 is refused: it must have as many ports as 80-81/],
+  ['ports: ["70000:80"]', /the published port 70000 is refused: a port is a number/],
+  ['ports: ["localhost:80:80"]', /the published port 80 is refused: "localhost" is not an IP address/],
+  ['ports: ["80:80/sctp"]', /the published port 80 is refused: its protocol is sctp/],
   ['restart: on-failure:3', /the limit of restart is ignored/],
   ['restart: sometimes', /restart is refused/],
   ['depends_on: [db]', /depends_on.db is refused: .*--profile/],
@@ -347,10 +340,23 @@ services:
   assert.deepEqual(ports, [[9000, 9443], [undefined]]);
 });
 
+test('ports are published in every spelling, and one that is listed twice counts once', () => {
+  const published = (list: string): string[] => {
+    const { services } = convert({ 'compose.yaml': `services: { web: { image: a, ports: [${list}] } }` });
+    return (services[0]?.run?.publish ?? []).map((one) => Object.values(one).join(' '));
+  };
+  assert.deepEqual(published('"8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), ['8080 80', '8081 80']);
+  assert.deepEqual(published('"53:53/UDP", { target: 69, published: "69", protocol: udp }'), ['53 53 udp', '69 69 udp']);
+  assert.deepEqual(published('"10.0.0.1:81:80", "[::1]:82:80", "::1:83:80"'), ['10.0.0.1 81 80', '::1 82 80', '::1 83 80']);
+  assert.deepEqual(published('80, "0:81", "10.0.0.1::82", "90-91"'), ['80', '81', '10.0.0.1 82', '90', '91']);
+  assert.deepEqual(published('"8000-8001:80-81/udp"'), ['8000 80 udp', '8001 81 udp']);
+  assert.equal(published('"30000-30100:30000-30100"').length, 101);
+});
+
 test('x-photoncloud adds ports and their protocols to those of the other keys', () => {
   const keys = 'ports: ["80:80", "443:443"]\nx-photoncloud: { extra_ports: [{ port: 9000 }, { port: 443, protocol: http }] }';
   const { services } = convert({ 'compose.yaml': inService(keys) });
-  assert.deepEqual(services[0]?.extra_ports, [{ port: 443, protocol: 'http', host_port: 443 }, { port: 9000 }]);
+  assert.deepEqual(services[0]?.extra_ports, [{ port: 443, protocol: 'http' }, { port: 9000 }]);
 });
 
 test('x-photoncloud names services of the stack as the file does', () => {
@@ -655,5 +661,5 @@ test('small files can not use up time and memory', () => {
   const chain = Array.from({ length: 1000 }, (_, at) => `  s${at}: { extends: s${at + 1} }\n`).join('');
   assert.match(convert({ 'compose.yaml': `services:\n${chain}` }).lines.join(), /too many services extend each other/);
   const ranges = Array.from({ length: 2000 }, (_, at) => `"${at + 1}-65535"`).join();
-  assert.match(convert({ 'compose.yaml': inService(`ports: [${ranges}]`) }).lines.join(), /only its first port counts/);
+  assert.match(convert({ 'compose.yaml': inService(`ports: [${ranges}]`) }).lines.join(), /publishes at most 1024 ports/);
 });

@@ -10,6 +10,7 @@ import { healthcheck } from './health.ts';
 import { dependsOn, links, restart } from './lifecycle.ts';
 import { configs, secrets, tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
+import { ports } from './publish.ts';
 import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf } from './scope.ts';
 import { unsupported } from './unsupported.ts';
 
@@ -170,7 +171,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     mem_limit: memory,
     pids_limit: pids,
     deploy,
-    ports: elsewhere,
+    ports,
     expose: elsewhere,
     profiles: elsewhere,
     'x-photoncloud': recordFields,

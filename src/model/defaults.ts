@@ -2,6 +2,7 @@
 // Resolved parts keep the field names of the records, so that they can be written to the store.
 import type * as t from './generated.ts';
 import { abilitiesOf, driverOfRun } from './drivers.ts';
+import { machinePortsOf, publicationsOf } from './publish.ts';
 
 export interface Timings {
   lease_s: number;
@@ -83,6 +84,11 @@ export function hostPortsOf(spec: PortsSpec): number[] {
   return fixedPortsOf(spec).filter((port) => port !== undefined);
 }
 
+/** The same, and those that it publishes. */
+export function claimedPortsOf(spec: PortsSpec): number[] {
+  return [...hostPortsOf(spec), ...machinePortsOf(spec.run).map(({ port }) => port)];
+}
+
 export type ResolvedUpdate = Required<NonNullable<t.Service['update']>>;
 
 /** Writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one node. */
@@ -123,7 +129,7 @@ export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>): Resolv
   const hasData = dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const byDefault = hasData || hostPortsOf(service).length > 0 || maxSurge === 0 ? 'stop-first' : 'start-first';
+  const byDefault = hasData || claimedPortsOf(service).length > 0 || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);
   return {
@@ -281,6 +287,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(per_slot && { per_slot }),
     })),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
+    ...(run.publish?.length && { publish: publicationsOf(run) }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
     stop_timeout_s: run.stop_timeout_s ?? 10,
     ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),

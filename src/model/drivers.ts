@@ -14,6 +14,7 @@ export const driverFields = [
   'tmpfs',
   'ipv6',
   'internal',
+  'publish',
   'shm_bytes',
   'ulimits',
   'sysctls',

@@ -167,6 +167,10 @@ export interface Assignment {
   service: DnsLabel;
   node_id: NodeId;
   /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  stack?: string;
+  /**
    * Slot of the service.
    */
   slot?: number;
@@ -372,6 +376,12 @@ export interface Run {
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
   host_port?: number;
+  /**
+   * Ports of the machine that lead to the container, past the sidecar and all policies. The app sees the address of each client.
+   *
+   * @maxItems 1024
+   */
+  publish?: Publication[];
   /**
    * Signal that asks the app to stop, such as `SIGINT` or `SIGRTMIN+3`. Default: the signal that a container's image declares, or else `SIGTERM`.
    */
@@ -655,6 +665,30 @@ export interface Run {
    * Number of these files. Default: 2.
    */
   log_files?: number;
+}
+/**
+ * A published port.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "publication".
+ */
+export interface Publication {
+  /**
+   * Address of the machine; absent: all addresses. A loopback address needs a grant.
+   */
+  address?: string;
+  /**
+   * Port of the machine; absent: Docker chooses one at each start. Port 53 needs a grant.
+   */
+  host_port?: number;
+  /**
+   * Port in the container.
+   */
+  port: number;
+  /**
+   * Protocol of both ports.
+   */
+  protocol?: 'tcp' | 'udp';
 }
 /**
  * Resources: of an instance its limits, which placement reserves; of a node its capacity.

@@ -4,8 +4,8 @@
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/unit-names.ts';
 import type { ContainerOptions } from '#model/defaults.ts';
-import type { Run } from '#model/generated.ts';
-import type { PublishedPort, UnitCheck } from '#plan/shared/unit.ts';
+import type { Publication, Run } from '#model/generated.ts';
+import type { UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 
 export const labelNames = {
@@ -116,6 +116,16 @@ function tmpfsOf({ container = {}, sandbox, secretFiles, volumes }: UnitSpec): R
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
 }
 
+/** The ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for any port. */
+function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
+  const called = [publish ?? [], publishExtra].flat();
+  const all = [...called.map((one): Publication => ({ address: one.addr, host_port: one.port, port: one.containerPort })), ...publications];
+  return [...Map.groupBy(all, ({ port, protocol = 'tcp' }) => `${port}/${protocol}`)].map(([target, places]) => [
+    target,
+    places.map(({ address = '', host_port: port = '' }) => ({ HostIp: address, HostPort: String(port) })),
+  ]);
+}
+
 const nanosPerMs = 1_000_000;
 /** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
 const leastStartIntervalMs = 1000;
@@ -170,12 +180,10 @@ export function containerBody(
   secretEnv: Record<string, string>,
   { cgroupDriver, cpus, healthcheck, logs, protectsSubmounts = false, readsFiles }: Circumstances,
 ): ContainerCreateOptions {
-  const { address, container = {}, dns, publish, network, sandbox } = spec;
+  const { address, container = {}, dns, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
   const servers = [...(dns ?? []), ...(container.dns ?? [])];
-  const ports = [publish ?? [], spec.publishExtra ?? []].flat();
-  const exposed = <T>(valueOf: (port: PublishedPort) => T): Record<string, T> =>
-    Object.fromEntries(ports.map((port) => [`${port.containerPort}/tcp`, valueOf(port)]));
+  const ports = bindingsOf(spec);
   const endpoint = { Aliases: [spec.labels.instance], ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }) };
   const labels = Object.fromEntries(Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]));
   return {
@@ -195,7 +203,7 @@ export function containerBody(
     ...(spec.args?.length ? { Cmd: spec.args } : {}),
     ...(spec.user ? { User: spec.user } : {}),
     ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
-    ...(ports.length > 0 ? { ExposedPorts: exposed(() => ({})) } : {}),
+    ...(ports.length > 0 ? { ExposedPorts: Object.fromEntries(ports.map(([target]) => [target, {}])) } : {}),
     HostConfig: {
       // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
       RestartPolicy: { Name: 'no' },
@@ -220,7 +228,7 @@ export function containerBody(
       ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),
       // The same limit for memory and for memory plus swap: otherwise a container could use the same amount again as swap.
       ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
-      ...(ports.length > 0 ? { PortBindings: exposed(({ addr, port }) => [{ HostIp: addr, HostPort: String(port) }]) } : {}),
+      ...(ports.length > 0 ? { PortBindings: Object.fromEntries(ports) } : {}),
       ...(network ? { NetworkMode: network } : {}),
       ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
     },

@@ -13,6 +13,7 @@ import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platf
 import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
+import { checkPortsFree } from './free-ports.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts } from './mounts.ts';
@@ -354,6 +355,7 @@ class DockerEngine implements ContainerEngine {
 
   async #start(found: Docker.ContainerInspectInfo): Promise<void> {
     const short = found.Id.slice(0, 12);
+    checkPortsFree(found.HostConfig);
     try {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {

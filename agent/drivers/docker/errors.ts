@@ -81,7 +81,7 @@ const unreachable = new Set([
 
 /** The address that the engine could not bind, from its message: `Bind for ADDRESS:PORT failed`, `listen tcp4 ADDRESS:PORT: bind: …`. */
 function boundAt(words: string): ErrorFacts {
-  const [, address, port] = /(?:bind for|listen tcp[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
+  const [, address, port] = /(?:bind for|listen (?:tcp|udp)[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
   return address === undefined ? {} : { address: `${address}:${port}`, port: Number(port) };
 }
 

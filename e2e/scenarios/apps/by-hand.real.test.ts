@@ -91,7 +91,10 @@ async function firstStop(service: string, sinceMs: number): Promise<number> {
   return Math.min(...times);
 }
 
-test('etcdctl put starts a service; etcdctl del removes its route, then its containers, and drops no request', async () => {
+test('etcdctl put starts a service; etcdctl del removes its route, then its containers, and drops no request', async (t) => {
+  // Without any route, Caddy closes its port.
+  await putByHand(cluster, 'services/other', { name: 'other', protocol: 'http', ports: { http: 80 }, ...route('other.example') });
+  t.after(() => deleteByHand(cluster, 'services/other'));
   await putByHand(cluster, 'services/web', serviceOf('web', { replicas: 2, ...route('web.example') }));
   const found = await readyInstances(cluster, 'web', 2);
   assert.equal((await containers(engine, cluster, 'web')).filter((c) => c.running).length, 2);

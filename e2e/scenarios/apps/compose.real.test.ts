@@ -40,7 +40,7 @@ services:
   my_api:
     image: $IMAGE
     command: [/busybox, sh, -c, '/busybox httpd -p 9443 -h /private && exec /busybox httpd -f -p 8080 -h /www']
-    ports: ['$PUBLISHED:9443', '127.0.0.1:80:8080']
+    ports: ['$PUBLISHED:9443', '8080']
     expose: [8080]
     volumes: ['./page:/www/page:ro', './page:/private/admin:ro', 'data:/data']
     healthcheck: { <<: *check, test: [CMD, /busybox, wget, -q, -O, /dev/null, 'http://my_api:8080/page'] }

@@ -10,7 +10,7 @@ import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import type { Environment } from '#cli/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
-import { followCompose, printStackEvent, servicesIn } from '#cli/output/stack.ts';
+import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
 import { type Cell, renderTable, type Tone } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printPreview } from '#cli/output/written.ts';
@@ -84,9 +84,11 @@ async function deploy(context: Context, input: DeployInput, flags: GrantFlags, t
   const code = exitCodeOf(deployed);
   if (code !== exitCodes.done || timeoutMs === undefined) return code;
   const ended = await showWait(context, waitDeployed(context, { deployed, timeoutMs }), timeoutMs);
-  if (ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
+  if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
   const states = await follow(stackStatus(context, { stack: input.stack }), () => undefined).catch(() => []);
+  printPublished(shown.terminal, states);
+  if (ended === exitCodes.done) return ended;
   for (const { service } of states.filter((one) => !isDone(one))) await printFailedOutput(shown, service);
   return ended;
 }
@@ -124,6 +126,7 @@ async function status(context: Context, stack: string): Promise<number> {
       { text: reason },
     ]);
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
+    printPublished(terminal, states);
   });
   return exitCodes.done;
 }

@@ -3,6 +3,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { PlannedChange } from '#ops/apply/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
+import type { ServiceState } from '#ops/stacks/state.ts';
 import type { Terminal } from '#cli/context.ts';
 import { follow } from './result.ts';
 import { visible } from './table.ts';
@@ -35,6 +36,11 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
       printDone(terminal, event.records);
       return printDeleteWarnings(terminal, event.records);
   }
+}
+
+/** Prints the addresses at which ready services publish ports. */
+export function printPublished(terminal: Terminal, states: readonly ServiceState[]): void {
+  for (const { published, service } of states) if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
 }
 
 function printPlan(terminal: Terminal, changes: readonly PlannedChange[]): void {

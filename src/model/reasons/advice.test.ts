@@ -12,7 +12,7 @@ test('a code of a newer program has general advice', () => {
 test('advice names its surroundings, or placeholders', () => {
   assert.equal(adviceOn('rollout_paused', { service: 'web' }), 'photoncloud-ctl rollout resume web');
   assert.equal(adviceOn('rollout_paused'), 'photoncloud-ctl rollout resume SERVICE');
-  assert.match(adviceOn('port_taken', {}, { port: 8080 }), /^free the port on the node \(ss -ltnp 'sport = :8080' shows the process\)/);
+  assert.match(adviceOn('port_taken', {}, { port: 8080 }), /^free the port on the node \(ss -ltunp 'sport = :8080' shows the process\)/);
 });
 
 test('a record keeps the next step of an error only if it differs from the advice of its code', () => {

@@ -200,7 +200,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   image_missing:
     "push the image or correct run.image; if the registry requires a login, run docker login on the node as the agent's user. The agent retries the pull",
   port_taken: (_, { port }) =>
-    `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltnp 'sport = :${port}' shows the process)`}, or change host_port in run or extra_ports; without host_port the controller chooses another port`,
+    `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or change host_port in run, run.publish or extra_ports; without host_port the controller chooses another port`,
   waiting: 'check that the agent reaches the store',
   unit_broken: 'nothing: the agent creates its container again',
   exited: ({ output, replace }) => `read ${output}; then ${replace}`,

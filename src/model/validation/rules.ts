@@ -1,5 +1,5 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
-import { calledName, isUnspecified } from '#model/address.ts';
+import { calledName, isLoopback, isUnspecified, normalizedIp } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
@@ -222,6 +222,22 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
       refuse(childPath('$.run.labels', name), value, 'reserved', 'is set by the agent; choose another name');
   }
   checkEnv(run, service, refuse);
+  checkPublish(run, service, refuse);
+}
+
+function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
+  if (publish.length > 0 && network === 'host')
+    refuse('$.run.publish', publish, 'network', 'has no effect with network host: the app listens on the machine itself; leave it out');
+  const others = [main, ...extraPortsOf(service).map((one) => one.host_port), ...(service.upstreams ?? []).map(({ bind }) => bind)];
+  const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {
+    const path = `$.run.publish[${at}].host_port`;
+    if (port === undefined && isLoopback(address)) refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
+    if (port === undefined) return [];
+    if (protocol === 'tcp' && others.includes(port))
+      refuse(path, port, 'unique', `is also a host_port of the service, or the bind of an upstream: ${port}`);
+    return [{ path, name: `${port}/${protocol} on ${normalizedIp(address) ?? 'all addresses'}` }];
+  });
+  refuseDuplicates(fixed, ({ name }) => name, refuse, 'is the same port of the node');
 }
 
 /** Variables that the agent sets may be set in a record only to the same value. */

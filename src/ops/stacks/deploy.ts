@@ -28,6 +28,7 @@ import { serviceRows } from '#ops/wait/services.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
+import { describePublished } from '#plan/stacks/published.ts';
 import { convertRecords } from './convert.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -77,6 +78,8 @@ export async function* deployStack(context: OpContext, input: DeployInput): Asyn
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
+  for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))
+    if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };
   const prune = input.prune === true;
   if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
   const unused = new Set<AnyRecord | undefined>([...(prune ? left.services : []), ...left.policies]);

@@ -3,6 +3,7 @@ import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { describePublished } from '#plan/stacks/published.ts';
 import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
 import { runProgress } from '#ops/jobs/progress.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -19,6 +20,8 @@ export interface ServiceState {
   image: string;
   /** What the service waits for, or why it failed. */
   reason?: string;
+  /** Where its instances publish ports, once all are ready: `10.0.0.1:8080 → 80`. */
+  published?: string[];
 }
 
 /** Whether a service is ready or completed, or a job has succeeded. */
@@ -70,7 +73,10 @@ function stateOfService(
   const { state, text } = progressOf({ service: name, modRevision }, observed);
   const common = { service: name, ready: status?.ready ?? 0, desired: replicas?.replicas ?? status?.desired ?? 0, image: programOf(run) };
   if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
-  if (state === 'done') return { ...common, state: record.stopped ? 'stopped' : 'ready' };
+  if (state === 'done') {
+    const published = instances.valid.flatMap((one) => (one.state === 'ready' ? describePublished(run, one.ip) : []));
+    return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
+  }
   const found = status && obstacleOf(name, status, instances.valid);
   return { ...common, state, reason: found ? `${found.what}${found.reason}: ${found.message}` : text };
 }

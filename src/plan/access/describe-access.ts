@@ -94,7 +94,7 @@ function partsOf(access: string): [string, string] {
     case 'loopback':
       return [
         `port ${value} on the machine's loopback address`,
-        'pulls of its image, or its callers and routes, reach the program that listens there',
+        "the app gets the machine's calls to it; or pulls of its image, its callers and routes reach the program that listens there",
       ];
     case 'network':
       return ["the machine's network", 'reaches every loopback port, reads and forges local traffic, and calls as other services'];

@@ -6,6 +6,7 @@ import { dockerCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Run } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 import { loopbackPortOf } from './registry-addresses.ts';
 
@@ -35,6 +36,8 @@ export function hostAccessOf(run: Run): string[] {
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
+    // The machine sends its own lookups to port 53, also while its DNS server is stopped.
+    ...machinePortsOf(run).flatMap(({ addr, port }) => (isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [])),
     ...(privileged ? ['privileged'] : []),
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),

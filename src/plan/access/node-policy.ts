@@ -2,7 +2,7 @@
 // and the agent before each start.
 // Guarantees: a field of the policy does not compile without its rule. Paths are compared without `.`, `..` and repeated slashes; only the
 // agent can resolve symbolic links.
-import { hostPortsOf, type PortsSpec } from '#model/defaults.ts';
+import { claimedPortsOf, type PortsSpec } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
@@ -45,7 +45,7 @@ const rules: Rules = {
   exec: () => undefined,
   volumes: () => undefined,
   low_ports: (isAllowed, _run, request) => {
-    const low = isAllowed ? undefined : hostPortsOf(request).find((port) => port < lowestOpenPort);
+    const low = isAllowed ? undefined : claimedPortsOf(request).find((port) => port < lowestOpenPort);
     return low === undefined ? undefined : `port ${low}`;
   },
 };

@@ -29,6 +29,10 @@ test('on port 443 only names that a public CA can check get a certificate and a 
   assert.equal(routes.length, hosts.length + 2);
 });
 
+test('without a route, Caddy listens nowhere', () => {
+  assert.deepEqual(desiredServer({ ...table, listen: secure, routes: [] }, { listen: secure }, []).listen, []);
+});
+
 test('a host that has no certificate yet stays on HTTP, and the node reports it', () => {
   const more = { ...table, routes: table.routes.map((route) => ({ ...route, host: route.host.replace('*.shop', 'www.shop') })) };
   const snapshot = serving({ table: more, listen: secure, certified: new Set(['shop.com']) });

@@ -71,7 +71,9 @@ function isSecure(address: string): boolean {
 
 type Serving = Pick<CaddySnapshot, 'acme' | 'certified' | 'listen'>;
 
-function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
+/** Where Caddy listens. Without a route it leaves its ports to apps. */
+export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
+  if (table.routes.length === 0) return [];
   return table.listen.length > 0 ? table.listen : [...listen];
 }
 

@@ -315,6 +315,10 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   // An image may use PORT for another of its ports.
   const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
+  const mesh = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
+  // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of `upstreams`.
+  if (isContainer && assignment.stack !== undefined)
+    return { ...run?.env, ...taskEnvironment(assignment), ...(assignment.mesh.upstreams?.length && mesh) };
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
     ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
@@ -328,7 +332,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
     PHOTONCLOUD_NODE: snapshot.nodeId,
-    ...(control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` }),
+    ...mesh,
   };
 }
 
@@ -375,6 +379,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
         publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
       }),
     ...(extra.length > 0 && { publishExtra: extra }),
+    ...(run.publish && { publications: run.publish }),
     ...(network && { network: network.name }),
     ...(isOnHost && { cgroup: cgroupNameOf(table, service) }),
     ...(network && memory.address !== undefined && { address: memory.address }),

@@ -1,6 +1,7 @@
 // Lists every instance that is assigned to this node, or has left something here. Pure.
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
 import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { assignmentRefusal } from '#plan/access/node-policy.ts';
@@ -74,14 +75,25 @@ function whyUngranted({ grants }: NodeSnapshot, assignment: Assignment): Reason 
   return gap && grantMissing(assignment.service, workload, gap);
 }
 
+/** Placement does not know the addresses of bridges. At one of them, an app would get the calls for a stopped sidecar. */
+function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason | undefined {
+  for (const { addr, port } of machinePortsOf(run)) {
+    const owner = networks.known ? networks.value.find(({ gateway }) => gateway === addr) : undefined;
+    if (owner) return reasonOf('port_taken', { port, problem: `the address ${addr} belongs to the sidecar of ${owner.service}` });
+  }
+  return undefined;
+}
+
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
   const refused = assignmentRefusal(snapshot.policy, assignment);
   const port = ownPortOf(snapshot, assignment);
-  const taken =
-    port === undefined ? undefined : reasonOf('port_taken', { port, problem: `port ${port} belongs to a program of the cluster` });
-  const refusal = refused ? reasonOf('policy_refused', refused) : (whyUngranted(snapshot, assignment) ?? taken);
+  const problem = port && `port ${port} belongs to a program of the cluster: ${snapshot.ownPorts?.get(port)}`;
+  const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
+  const refusal = refused
+    ? reasonOf('policy_refused', refused)
+    : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment));
   if (!refusal) return { assignment };
-  const upstreams = assignment.mesh.upstreams?.filter(({ bind }) => !snapshot.ownPorts?.includes(bind)) ?? [];
+  const upstreams = assignment.mesh.upstreams?.filter(({ bind }) => !snapshot.ownPorts?.has(bind)) ?? [];
   const limited = taken ? { ...assignment, mesh: { ...assignment.mesh, upstreams } } : assignment;
   const { app: _app, ...unreached } = limited;
   return { assignment: assignment.managed ? limited : unreached, refusal };

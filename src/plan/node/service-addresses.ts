@@ -1,6 +1,6 @@
 // Finds the engine, the bridge and the sidecar's addresses of a service on this node. Pure.
 import type { Assignment } from '#model/generated.ts';
-import { hostPortsOf } from '#model/defaults.ts';
+import { claimedPortsOf } from '#model/defaults.ts';
 import { appAbilitiesOf } from '#model/drivers.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
@@ -68,10 +68,10 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
 }
 
 /** A port that the service has chosen on the machine, although a program of the cluster needs it. */
-export function ownPortOf({ ownPorts = [] }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
+export function ownPortOf({ ownPorts }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
   // On the machine's network, a grant covers the app's own ports.
   const isPublished = assignment.managed && assignment.run?.network !== 'host';
   // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
   const { upstreams = [] } = assignment.mesh;
-  return [...(isPublished ? hostPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) => ownPorts.includes(port));
+  return [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) => ownPorts?.has(port));
 }

@@ -287,8 +287,8 @@ export interface NodeSnapshot {
   storeOutage: { forMs: number; triedForMs: number };
   /** What the agent's configuration allows. */
   policy: NodePolicy;
-  /** Ports of the cluster's programs on this machine. No app gets them, also while these programs are stopped. */
-  ownPorts?: readonly number[];
+  /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
+  ownPorts?: ReadonlyMap<number, string>;
   /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
   portsInUse?: readonly NewPort[];
   /** Of the services with assignments. */

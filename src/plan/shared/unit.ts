@@ -1,6 +1,6 @@
 // Containers and processes that belong to an agent: how an engine creates and reports them. Plain data.
 import type { ContainerOptions } from '#model/defaults.ts';
-import type { Run } from '#model/generated.ts';
+import type { Publication, Run } from '#model/generated.ts';
 
 /** Docker's own DNS server listens at this address in each container. */
 export const dockerDns = '127.0.0.11';
@@ -100,6 +100,8 @@ export interface UnitSpec {
   publish?: PublishedPort;
   /** The same for extra ports. */
   publishExtra?: PublishedPort[];
+  /** Further ports of the machine that lead to a container. Neither the agent nor the sidecar uses them. */
+  publications?: Publication[];
   /** Name of the service's network; only with `hasOwnNetwork`. */
   network?: string;
   /** The cgroup by which the packet filter knows a confined process, or a container on the machine's network. */

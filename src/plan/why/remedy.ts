@@ -7,6 +7,7 @@ import { filters, missingPort, type PlacementFilter, refusalBy, type Search } fr
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { Placer } from '#plan/cluster/placement/placer.ts';
 import { hostPortsOf } from '#model/defaults.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { editCommand, uncordonCommand } from '#model/reasons/commands.ts';
 import { type Why } from './parts.ts';
@@ -107,7 +108,8 @@ function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSea
   const extra = hostPortsOf(request).includes(first.port) ? 'its host_port in extra_ports' : 'the bind of the upstream';
   const isOwn = run.network === 'host' && hostPortsOf(request).includes(first.port);
   const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
-  const others = `add a node, or change ${field}: ${editCommand('service', service)}`;
+  const isPublished = machinePortsOf(run).some(({ port }) => port === first.port);
+  const others = `add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
   const { user, use, port } = missing.find((one) => one.user) ?? first;
   if (!user) return `free port ${port} on a node, ${others}`;
   if (user.service === service) return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;

@@ -147,9 +147,11 @@ interface KernelSocket {
 }
 const states = { established: '01', listening: '0A' } as const;
 
-/** TCP sockets of all users in the network namespace of a process. */
-function kernelSockets(pid: number | 'self' = 'self', read = (file: string): string => readFileSync(file, 'utf8')): KernelSocket[] {
-  return [`/proc/${pid}/net/tcp`, `/proc/${pid}/net/tcp6`].flatMap((file) => {
+const readWhole = (file: string): string => readFileSync(file, 'utf8');
+
+/** Sockets of all users in the network namespace of a process. */
+function kernelSockets(pid: number | 'self' = 'self', read = readWhole, protocol: 'tcp' | 'udp' = 'tcp'): KernelSocket[] {
+  return [`/proc/${pid}/net/${protocol}`, `/proc/${pid}/net/${protocol}6`].flatMap((file) => {
     let text: string;
     try {
       text = read(file);
@@ -173,10 +175,26 @@ interface KernelListener {
 
 /** The kernel lists listeners before connections, so the beginning of the file is enough. */
 const listeners = (pid?: number): KernelListener[] =>
-  kernelSockets(pid, readBeginning).flatMap(({ state, local, inode }) => {
-    const [address = '', port = ''] = local.split(':');
-    return state === states.listening ? [{ address: addressOf(address), port: Number.parseInt(port, 16), inode }] : [];
-  });
+  kernelSockets(pid, readBeginning)
+    .filter(({ state }) => state === states.listening)
+    .map(localEndOf);
+
+function localEndOf({ inode, local }: KernelSocket): KernelListener {
+  const [address = '', port = ''] = local.split(':');
+  return { address: addressOf(address), port: Number.parseInt(port, 16), inode };
+}
+
+/** The TCP listeners, or all UDP sockets, in this network namespace. */
+export function boundPorts(protocol: 'tcp' | 'udp'): KernelListener[] {
+  return protocol === 'tcp' ? listeners() : kernelSockets('self', readWhole, protocol).map(localEndOf);
+}
+
+/** A process that has this socket among its first open files, if this process may read them. */
+export function processWithSocket(inode: string): KernelProcess | undefined {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  const pid = pids.find((one) => socketsOf(one).includes(`socket:[${inode}]`));
+  return pid === undefined ? undefined : kernelProcess(pid);
+}
 
 /** The TCP ports with a listener in this network namespace. A port may occur several times. */
 export function listeningPorts(): number[] {

@@ -5,6 +5,7 @@ import { calledName } from '#model/address.ts';
 import { appAddrOf, portRangeOf } from '#model/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import { machineOf, type NodeView, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { Checkpoint } from './checkpoint.ts';
@@ -19,7 +20,7 @@ import {
   type NodeUse,
   sharedPorts,
 } from './node-usage.ts';
-import { MachinePorts, portPairsOf } from './ports.ts';
+import { MachinePorts, portKeyOf, portPairsOf } from './ports.ts';
 
 type LocalPorts = NonNullable<ServiceInstance['local_ports']>;
 
@@ -229,7 +230,7 @@ function shareLocal(use: NodeUse, service: string, { control, upstreams }: Local
   }
 }
 
-function eachPort({ app, extra_ports: extra = [], mesh }: Assignment, each: (addr: string, port: number) => void): void {
+function eachPort({ app, extra_ports: extra = [], mesh, run }: Assignment, each: (addr: string, port: number) => void): void {
   const addr = app?.addr ?? '127.0.0.1';
   if (app) each(addr, app.port);
   if (mesh.bind) each(mesh.bind.addr, mesh.bind.port);
@@ -237,6 +238,7 @@ function eachPort({ app, extra_ports: extra = [], mesh }: Assignment, each: (add
     each(addr, port);
     if (mesh.bind && meshPort !== undefined) each(mesh.bind.addr, meshPort);
   }
+  for (const one of machinePortsOf(run)) each(one.addr, portKeyOf(one));
   if (mesh.control !== undefined) each(addr, mesh.control);
   for (const { bind } of mesh.upstreams ?? []) each(addr, bind);
 }

@@ -1,5 +1,6 @@
 // Explains why a node can't run one more instance of a service, and what uses its ports.
 import type { Assignment, Node } from '#model/generated.ts';
+import { isSamePort, machinePortsOf } from '#model/publish.ts';
 import { sentenceOf } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
@@ -29,8 +30,10 @@ export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at
   return undefined;
 }
 
-function useText(record: Assignment, node: Node, { addr, port }: PortAt): string | undefined {
+function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' }: PortAt): string | undefined {
   const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
+  if (machinePortsOf(record.run).some((one) => isSamePort(one, { addr, port, protocol }))) return id;
+  if (protocol === 'udp') return undefined;
   const meets = (other: string | undefined): boolean => other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
   if (meets(app && heldAddressOf(record.run, app.addr)) && app && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;
   if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port))

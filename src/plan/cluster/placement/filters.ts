@@ -5,11 +5,12 @@ import { calledName } from '#model/address.ts';
 import { parseConstraint, satisfies } from '#model/constraints.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
 import type { DriverName, Node, Service } from '#model/generated.ts';
+import { type MachinePort, machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
-import { MachinePorts } from './ports.ts';
+import { MachinePorts, portKeyOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
 
 /** A search for a node. */
@@ -25,6 +26,8 @@ export type PortUsers = (use: NodeUse, at: PortAt) => string | undefined;
 export interface PortAt {
   addr: string;
   port: number;
+  /** Default: TCP. */
+  protocol?: MachinePort['protocol'];
 }
 
 interface Filter {
@@ -214,6 +217,8 @@ export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | u
   const appAddr = heldAddressOf(run, meshMode === 'none' ? use.node.ip : appAddrOf(use.node));
   const taken = hostPortsOf(request).find((port) => !use.ports.isFree(appAddr, port));
   if (taken !== undefined) return { addr: appAddr, port: taken };
+  const published = machinePortsOf(run).find((one) => !use.ports.isFree(one.addr, portKeyOf(one)));
+  if (published) return published;
   const addr = localAddressOf(use, service, run);
   const bind = upstreams.find((upstream) => upstream.bind !== undefined && !mayShare(use, service, addr, upstream.bind))?.bind;
   return bind === undefined ? undefined : { addr, port: bind };

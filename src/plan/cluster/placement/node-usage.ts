@@ -3,9 +3,10 @@
 import { appAddrOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Node, Resources, Run } from '#model/generated.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import type { MachinePorts, PortRange } from './ports.ts';
+import { type MachinePorts, portKeyOf, type PortRange } from './ports.ts';
 
 /** Ports that all instances of a service on one node share. */
 export interface SharedPorts {
@@ -123,6 +124,7 @@ export function countAssignment(
     use.ports[change](addr, app.port);
     for (const { app_port: port } of extra) use.ports[change](addr, port);
   }
+  for (const one of machinePortsOf(run)) use.ports[change](one.addr, portKeyOf(one));
   for (const { mesh_port: port } of extra) if (port !== undefined) use.ports[change](use.node.ip, port);
   if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);
 }

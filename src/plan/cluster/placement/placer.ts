@@ -4,7 +4,10 @@
 // value of the `spread` label, then on the node; the least remaining capacity; the fewest instances; a hash.
 // An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
 // spread them better is about to have room.
+import { addressKindOf, normalizedIp } from '#model/address.ts';
+import { ingressRole } from '#plan/cluster/ingress.ts';
 import { hostPortsOf } from '#model/defaults.ts';
+import { machinePortsOf } from '#model/publish.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { Resources } from '#model/generated.ts';
 import { Heap } from '#plan/shared/heap.ts';
@@ -178,6 +181,7 @@ export class Placer {
       resources.cpu_millicores,
       resources.memory_bytes,
       hostPortsOf(request),
+      machinePortsOf(request.run),
       request.run.network,
       meshMode,
       ownPorts,
@@ -208,10 +212,9 @@ export class Placer {
   }
 
   #compareSpread(a: Candidate, b: Candidate, request: PlacementRequest): number {
-    const isAvoided = ({ use }: Candidate): boolean => hostPortsOf(request).some((port) => use.ports.isAvoided(port));
     return (
       Number(a.delaysStarts) - Number(b.delaysStarts) ||
-      Number(isAvoided(a)) - Number(isAvoided(b)) ||
+      portRisksOf(a.use, request) - portRisksOf(b.use, request) ||
       a.staying.group.count - b.staying.group.count ||
       a.staying.count - b.staying.count
     );
@@ -242,6 +245,21 @@ export class Placer {
 
 function refusalOf({ instancesOnNode, use }: Candidate, request: PlacementRequest): PlacementFilter | undefined {
   return refusedBy('instance', use, request, instancesOnNode);
+}
+
+/** The usual ports of Caddy. Only the agent knows the real ones. */
+const routePorts = [80, 443];
+
+/** Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have more addresses. */
+function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): number {
+  const isAvoided = Number(hostPortsOf(request).some((port) => ports.isAvoided(port)));
+  const published = machinePortsOf(request.run);
+  if (published.length === 0) return isAvoided;
+  return (
+    isAvoided +
+    Number(published.some(({ port }) => ports.isAvoided(port) || (routePorts.includes(port) && node.roles?.includes(ingressRole)))) +
+    2 * Number(published.some(({ addr }) => addressKindOf(addr) === 'unicast' && addr !== normalizedIp(node.ip)))
+  );
 }
 
 /** Depends on the service, not on the slot, so that the order of nodes stays the same for all slots. */

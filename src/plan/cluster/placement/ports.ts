@@ -4,10 +4,16 @@
 // once.
 
 import type { Node, ReasonDetails, ServiceInstance } from '#model/generated.ts';
+import type { MachinePort } from '#model/publish.ts';
 import { readReason } from '#model/reasons.ts';
 import { Checkpoint } from './checkpoint.ts';
 
 const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+
+/** The number by which `MachinePorts` knows a port. UDP has ports of its own, above those of TCP. */
+export function portKeyOf({ port, protocol }: MachinePort): number {
+  return protocol === 'udp' ? 65_536 + port : port;
+}
 
 /** Both ends are included. */
 export interface PortRange {

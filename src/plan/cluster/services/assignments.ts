@@ -22,6 +22,8 @@ import {
 import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { needsSidecars } from '#plan/security/local-calls.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { portKeyOf } from '#plan/cluster/placement/ports.ts';
 import {
   heldAddressOf,
   holdShared,
@@ -73,6 +75,7 @@ export function takePorts(
   spec: PortsSpec & Pick<RevisionSpec, 'extra_ports' | 'run'>,
 ): OwnPorts | undefined {
   const extra = extraPortsOf(spec);
+  for (const one of machinePortsOf(spec.run)) use.ports.take(one.addr, portKeyOf(one));
   const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
   return main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) };
 }
@@ -133,6 +136,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     instance_id: instance.instance_id,
     service: service.name,
     node_id: instance.node_id,
+    ...(service.stack !== undefined && { stack: service.stack }),
     ...(instance.slot !== undefined && { slot: instance.slot }),
     revision: from.revision,
     managed: true,

@@ -102,7 +102,7 @@ test('after a boot without the store, the other rules follow those of confined p
 test('a process with a port of the cluster does not start, and the other processes of its service get no connection there', () => {
   const app = { addr: '127.0.0.1', port: 9101, container_port: 9101 };
   const assignments = [{ ...tool, app, run: { ...run, host_port: 9101 } }];
-  const results = [[9100], [9101]].map((ownPorts) => node({}, { assignments, ownPorts }));
+  const results = [9100, 9101].map((port) => node({}, { assignments, ownPorts: new Map([[port, 'the controller']]) }));
   const seen = results.map((snapshot) => [outcome(snapshot), rulesIn(snapshot)?.includes('tcp dport { 9101 } socket')]);
   assert.deepEqual(seen, [
     ['network_pending', true],

@@ -39,7 +39,7 @@ interface ConfinedService {
 /** A script for `nft -f`; empty if no process is confined. */
 export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, table: string): string {
   const { agentUid, cgroups, sidecarUid = agentUid, users } = packetFilter;
-  const { assignments, confinedUids, leaving, ownPorts = [], processUsers } = snapshot;
+  const { assignments, confinedUids, leaving, ownPorts, processUsers } = snapshot;
   if (!confinedUids) return '';
   const isChosen = (uid: number | undefined): uid is number => uid !== undefined && uid >= confinedUids.from && uid <= confinedUids.to;
   const units = driversThat(({ usesMachineUsers }) => usesMachineUsers).flatMap((driver) => knownUnits(snapshot, driver));
@@ -58,7 +58,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
   if (owners.length === 0) return '';
   const services = [...new Set(owners.map(({ service }) => service))].sort().flatMap((service): ConfinedService[] => {
     const cgroup = cgroups?.known ? cgroups.value.get(confinedCgroupOf(table, service)) : undefined;
-    const appPorts = confined.flatMap((one) => (one.service === service ? appPortsOf(one) : [])).filter((port) => !ownPorts.includes(port));
+    const appPorts = confined.flatMap((one) => (one.service === service ? appPortsOf(one) : [])).filter((port) => !ownPorts?.has(port));
     return cgroup ? [{ cgroup, appPorts, uids: owners.flatMap((one) => (one.service === service ? [one.uid] : [])) }] : [];
   });
   const ports = confined.flatMap((one) => sidecarCallsOf(snapshot, one, uidsOf(one)));
@@ -147,7 +147,7 @@ function sidecarCallsOf(snapshot: NodeSnapshot, assignment: Assignment, uids: re
   const taken = takenAddresses(snapshot, service);
   // Of a port that is not in its file, the sidecar reports nothing.
   const isAsked = (port: number): boolean => isConfigured(snapshot, service, hostPort(address, port));
-  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => isAsked(port) && !snapshot.ownPorts?.includes(port));
+  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind).filter((port) => isAsked(port) && !snapshot.ownPorts?.has(port));
   const ports = [...(mesh.control === undefined ? [] : [mesh.control]), ...binds].filter(
     (port) => !taken.includes(hostPort(address, port)),
   );

@@ -240,7 +240,7 @@ test("in any state of a process, only its user accepts the sidecars at its ports
   const extra = [5432, 2379].map((port) => ({ protocol: 'tcp', mesh_port: 1, port, app_port: port, host_port: port }) as const);
   const tool = { ...process('tool-0', 'tool', 'app'), extra_ports: extra };
   const users = (filter: Partial<PacketFilterSnapshot>): string[] =>
-    elementsOf('called_users', rulesIn(node({}, filter, { assignments: [tool], ownPorts: [2379] })));
+    elementsOf('called_users', rulesIn(node({}, filter, { assignments: [tool], ownPorts: new Map([[2379, 'the store']]) })));
   assert.deepEqual(users({ sidecarUid: 901 }), [`1000 . ${tool.app?.port}`, '1000 . 5432']);
   assert.deepEqual(users({}), [], 'the sidecars are root, like other clients');
 });

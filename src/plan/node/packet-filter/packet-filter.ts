@@ -369,7 +369,7 @@ function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid
   const uid = appAbilitiesOf(one)?.usesMachineUsers ? uidOf(snapshot, one) : undefined;
   if (uid === undefined || uid === 0 || sidecarUid === agentUid) return [];
   // The sidecars must still reach the store.
-  const ports = [...appPortsOf(one, true), ...appPortsOf(one, false)].filter(({ port }) => !snapshot.ownPorts?.includes(port));
+  const ports = [...appPortsOf(one, true), ...appPortsOf(one, false)].filter(({ port }) => !snapshot.ownPorts?.has(port));
   return ports.map((port) => ({ ...port, uid }));
 }
 
@@ -417,7 +417,7 @@ function foreignBindsOf(snapshot: NodeSnapshot, assignment: Assignment): Sidecar
 function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): SidecarPort[] {
   const inUse = addressesInUse(snapshot, meshKey(assignment.service));
   // The rules for a port of the sidecar would silence the cluster's program there.
-  const isRefused = (port: number): boolean => ownPortOf(snapshot, assignment) !== undefined && snapshot.ownPorts?.includes(port) === true;
+  const isRefused = (port: number): boolean => ownPortOf(snapshot, assignment) !== undefined && snapshot.ownPorts?.has(port) === true;
   return localPortsOf(snapshot, assignment).filter((one) => !isRefused(one.port) && !inUse.includes(addressOf(one)));
 }
 

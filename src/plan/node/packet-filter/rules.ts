@@ -90,7 +90,7 @@ export interface FilterFacts {
 }
 
 /** Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user. */
-const natPriority = { byCgroup: -104, byUser: -103, others: -102, source: 99 };
+const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99 };
 /** Users that reach everything: root, the agent and the sidecars. */
 export const trustedUsers = 'trusted_users';
 /** Bit of the packet mark for local packets that may reach no private app. */
@@ -455,6 +455,11 @@ function nameChains(facts: FilterFacts, range: string): string[] {
       ),
     ]),
     chain('names_of_others', `nat hook output priority ${natPriority.others}`, namesPort === undefined ? [] : towards(namesPort)),
+    // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a connection counts.
+    chain('unnamed', `nat hook prerouting priority ${natPriority.rest}`, [`ip daddr ${range} dnat ip to ip daddr`]),
+    chain('unnamed_here', `nat hook output priority ${natPriority.rest}`, [
+      `ip daddr ${range} meta l4proto { tcp, udp } th dport != @names_ports reject`,
+    ]),
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [
       ...hostSourceRules(hostServices, accepted),
       ...(known.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),

@@ -1,0 +1,98 @@
+// The ports that a service publishes on its machine: the key `ports`.
+import { isLoopback, normalizedIp } from '#model/address.ts';
+import type { Publication } from '#model/generated.ts';
+import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
+import type { Rule, Scope } from './scope.ts';
+
+/** Both ends are included. */
+interface Range {
+  first: number;
+  last: number;
+}
+
+/** One entry of `ports`, as written. */
+interface Mapping {
+  part: Part;
+  address: string;
+  hosts: string;
+  targets: string;
+  protocol: string;
+  app: string;
+}
+
+/** As in the schema of `run.publish`: Docker starts processes for each port. */
+const mostPorts = 1024;
+
+function mappingOf(part: Part): Mapping {
+  const fields = fieldsOf(part);
+  const text = (name: string): string => textOf(fields.get(name));
+  const [mapping = '', suffix = ''] = textOf(part).split('/');
+  const [targets = '', hosts = '', ...address] = mapping.split(':').reverse();
+  return {
+    part,
+    address: (text('host_ip') || address.reverse().join(':')).replace(/^\[(.*)\]$/, '$1'),
+    hosts: (text('published') || hosts).replace(/^0$/, ''),
+    targets: text('target') || targets,
+    protocol: (text('protocol') || suffix || 'tcp').toLowerCase(),
+    app: text('app_protocol'),
+  };
+}
+
+/** `80` or `80-89`; undefined for any other text. */
+function rangeOf(text: string): Range | undefined {
+  const [, first = 0, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
+  const range = { first: Number(first), last: Number(last) };
+  return range.first > 0 && range.first <= range.last && range.last <= 65_535 ? range : undefined;
+}
+
+const sizeOf = ({ first, last }: Range): number => last - first + 1;
+const portsIn = (range: Range): number[] => Array.from({ length: sizeOf(range) }, (_, at) => range.first + at);
+
+/** The ports of the container that `ports` names; `app` is their `app_protocol`. Without ranges that are too long to publish. */
+export function publishedPorts(keys: Fields): { target: number; protocol: string; app: string }[] {
+  let room = mostPorts;
+  return itemsOf(keys.get('ports')).flatMap((part) => {
+    const { app, protocol, targets } = mappingOf(part);
+    const range = rangeOf(targets);
+    if (!range || sizeOf(range) > room) return [];
+    room -= sizeOf(range);
+    return portsIn(range).map((target) => ({ target, protocol, app }));
+  });
+}
+
+/** `room`: how many more ports the service can publish. */
+function publicationsOf({ address, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
+  const [inside, outside, ip] = [rangeOf(targets), rangeOf(hosts), normalizedIp(address)];
+  const what = `the published port ${hosts || targets}`;
+  const none = (effect: 'ignored' | 'refused', why: string): [] => {
+    report(effect, part, what, why);
+    return [];
+  };
+  if (!inside || (hosts !== '' && !outside)) return none('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
+  if (address !== '' && ip === undefined) return none('refused', `${JSON.stringify(address)} is not an IP address`);
+  if (textOf(keys.get('network_mode')) === 'host')
+    return hosts === '' || hosts === targets ? [] : none('ignored', "on the machine's network, the app listens at its own port");
+  if (protocol !== 'tcp' && protocol !== 'udp') return none('refused', `its protocol is ${protocol}; use tcp or udp`);
+  if (sizeOf(inside) > room) return none('refused', `a service publishes at most ${mostPorts} ports; use network_mode: host`);
+  if (outside && sizeOf(outside) !== sizeOf(inside)) {
+    if (sizeOf(inside) > 1) return none('refused', `it must have as many ports as ${targets}`);
+    report('ignored', part, `the range ${hosts}`, 'only its first port counts');
+  }
+  if (!outside && ip !== undefined && isLoopback(ip))
+    return none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+  return portsIn(inside).map((port, at) => ({
+    ...(ip !== undefined && { address: ip }),
+    ...(outside && { host_port: outside.first + at }),
+    port,
+    ...(protocol === 'udp' && { protocol }),
+  }));
+}
+
+/** A port that is listed twice counts once. */
+export const ports: Rule = (part, scope) => {
+  if (scope.project.jobs.has(scope.service)) return {};
+  const found = new Map<string, Publication>();
+  for (const item of itemsOf(part))
+    for (const one of publicationsOf(mappingOf(item), mostPorts - found.size, scope)) found.set(JSON.stringify(one), one);
+  return found.size > 0 ? { run: { publish: [...found.values()] } } : {};
+};

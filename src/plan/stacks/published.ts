@@ -1,0 +1,34 @@
+// Says where a service publishes its ports. Pure.
+import { isUnspecified } from '#model/address.ts';
+import type { Run } from '#model/generated.ts';
+import { publicationsOf, type ResolvedPublication } from '#model/publish.ts';
+import { hostPort } from '#plan/node/service-addresses.ts';
+
+/** Ports that follow each other, from `first` on. */
+interface Span {
+  first: ResolvedPublication;
+  count: number;
+}
+
+function continues({ count, first }: Span, next: ResolvedPublication): boolean {
+  const isAlike = first.address === next.address && first.protocol === next.protocol;
+  return isAlike && next.port === first.port + count && next.host_port === (first.host_port && first.host_port + count);
+}
+
+/** One text for each port or range, such as `10.0.0.1:8080 → 80`. `ip`: that of the machine, if it is known. */
+export function describePublished(run: Run | undefined, ip?: string): string[] {
+  const spans: Span[] = [];
+  for (const one of publicationsOf(run)) {
+    const last = spans.at(-1);
+    if (last && continues(last, one)) last.count++;
+    else spans.push({ first: one, count: 1 });
+  }
+  return spans.map(({ count, first: { address = '0.0.0.0', host_port: fixed, port, protocol } }) => {
+    const end = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
+    const place = isUnspecified(address) ? ip : address;
+    const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}`;
+    const on = `on ${place ?? 'all addresses'}`;
+    if (fixed === undefined) return `a port that Docker chooses ${on} → ${target}`;
+    return `${place === undefined ? `port ${fixed}${end(fixed)} ${on}` : hostPort(place, fixed) + end(fixed)} → ${target}`;
+  });
+}

@@ -13,6 +13,8 @@ export function checkModel(model: Part, report: Report): boolean {
   if (compose(value)) return true;
   const worst = new Map<string, ErrorObject>();
   for (const error of compose.errors ?? []) {
+    // Docker Compose removes repeated ports before it checks the file.
+    if (error.keyword === 'uniqueItems' && /^\/services\/[^/]+\/ports$/.test(error.instancePath)) continue;
     const key = namesIn(error).slice(0, 3).join('/');
     const before = worst.get(key);
     if (!before || depthOf(error) > depthOf(before)) worst.set(key, error);
@@ -28,7 +30,7 @@ export function checkModel(model: Part, report: Report): boolean {
       describeProblem({ ...problem, path: 'it' }),
     );
   }
-  return false;
+  return worst.size === 0;
 }
 
 interface FieldProblem {

@@ -345,7 +345,7 @@ test('ports are published in every spelling, and one that is listed twice counts
     const { services } = convert({ 'compose.yaml': `services: { web: { image: a, ports: [${list}] } }` });
     return (services[0]?.run?.publish ?? []).map((one) => Object.values(one).join(' '));
   };
-  assert.deepEqual(published('"8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), ['8080 80', '8081 80']);
+  assert.deepEqual(published('"8080:80", "8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), ['8080 80', '8081 80']);
   assert.deepEqual(published('"53:53/UDP", { target: 69, published: "69", protocol: udp }'), ['53 53 udp', '69 69 udp']);
   assert.deepEqual(published('"10.0.0.1:81:80", "[::1]:82:80", "::1:83:80"'), ['10.0.0.1 81 80', '::1 82 80', '::1 83 80']);
   assert.deepEqual(published('80, "0:81", "10.0.0.1::82", "90-91"'), ['80', '81', '10.0.0.1 82', '90', '91']);

@@ -11,21 +11,24 @@ const examples = join(import.meta.dirname, '../../../examples/compose');
 
 /** Most files that a program of the tests, and so a container, may open. */
 const mostFiles = Number(/Max open files +\d+ +(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? 0);
-const filesOf = (service: string, desired: number): string => {
+const filesOf = (service: string, desired: number, more = ''): string => {
   const count = Math.min(desired, mostFiles);
-  return `${service}: { environment: { NOFILE: ${count} }, ulimits: { nofile: { soft: ${count}, hard: ${count} } } }`;
+  return `${service}: { ${more}environment: { NOFILE: ${count} }, ulimits: { nofile: { soft: ${count}, hard: ${count} } } }`;
 };
 const socketOf = (service: string): string => `${service}: { volumes: ["$ENGINE_SOCKET:/var/run/docker.sock"] }`;
+/** Both nodes are one machine, so a service can move between them only if Docker chooses its ports. */
+const movable = (service: string, ...ports: number[]): string => `${service}: { ports: !override [${ports.join()}] }`;
 
 /** Services that need changes for the machine of the tests: it has no GPU, another socket, and may have lower limits. */
 const changes: Readonly<Record<string, readonly string[]>> = {
   // The digest in the file belongs to no image.
   immich: ['redis: { image: "valkey/valkey:9" }', 'immich-server: { devices: !reset [], group_add: !reset [] }'],
-  authentik: [socketOf('worker')],
-  // On both machines, port 8000 belongs to another example.
+  authentik: [socketOf('worker'), movable('server', 9000, 9443)],
+  mastodon: [movable('streaming', 4000)],
+  // Port 8000 belongs to another example.
   paperless: ['webserver: { ports: !override ["8010:8000"] }'],
   plausible: [filesOf('plausible_events_db', 262_144), filesOf('plausible', 65_535)],
-  supabase: [socketOf('vector'), filesOf('supavisor', 100_000)],
+  supabase: [socketOf('vector'), filesOf('supavisor', 100_000, 'ports: !override [5432, 6543], '), movable('kong', 8000, 8443)],
 };
 
 export async function startStacks(options: { name: string; firstHost: number }): Promise<Scene> {

@@ -353,6 +353,13 @@ test('ports are published in every spelling, and one that is listed twice counts
   assert.equal(published('"30000-30100:30000-30100"').length, 101);
 });
 
+test('a service on internal networks publishes nothing', () => {
+  const yaml = 'services: { db: { image: a, ports: ["5432:5432"] } }\nnetworks: { default: { internal: true } }';
+  const { lines, services } = convert({ 'compose.yaml': yaml });
+  assert.deepEqual([services[0]?.run?.internal, services[0]?.run?.publish], [true, undefined]);
+  assert.match(lines.join(), /publishes nothing/);
+});
+
 test('x-photoncloud adds ports and their protocols to those of the other keys', () => {
   const keys = 'ports: ["80:80", "443:443"]\nx-photoncloud: { extra_ports: [{ port: 9000 }, { port: 443, protocol: http }] }';
   const { services } = convert({ 'compose.yaml': inService(keys) });

@@ -8,13 +8,18 @@ export function networkFieldsOf({ keys, project }: Scope): Piece {
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   const joined = networksOf(keys);
   const has = (option: string) => (name: string) => isOn(fieldsOf(declared.get(name)).get(option));
-  const isInternal = !keys.has('network_mode') && joined.every(has('internal'));
   const names = [...new Set(joined.map((key) => dockerName(key, declared.get(key), project.name)))].sort();
   const isDefault = project.stack === undefined || names.join() === `${project.stack}_default`;
   return {
     ...(!isDefault && { networks: names }),
-    run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal && { internal: true }) },
+    run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal({ keys, project }) && { internal: true }) },
   };
+}
+
+/** Whether all networks of a service are `internal`. */
+export function isInternal({ keys, project }: Pick<Scope, 'keys' | 'project'>): boolean {
+  const declared = fieldsOf(fieldsOf(project.model).get('networks'));
+  return !keys.has('network_mode') && networksOf(keys).every((name) => isOn(fieldsOf(declared.get(name)).get('internal')));
 }
 
 function dockerName(key: string, network: Part | undefined, project: string): string {

@@ -2,6 +2,7 @@
 import { isLoopback, normalizedIp } from '#model/address.ts';
 import type { Publication } from '#model/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
+import { isInternal } from './networks.ts';
 import type { Rule, Scope } from './scope.ts';
 
 /** Both ends are included. */
@@ -91,6 +92,10 @@ function publicationsOf({ address, hosts, part, protocol, targets }: Mapping, ro
 /** A port that is listed twice counts once. */
 export const ports: Rule = (part, scope) => {
   if (scope.project.jobs.has(scope.service)) return {};
+  if (isInternal(scope)) {
+    scope.report('note', part, 'ports', 'as with Docker, a service publishes nothing if all its networks are internal');
+    return {};
+  }
   const found = new Map<string, Publication>();
   for (const item of itemsOf(part))
     for (const one of publicationsOf(mappingOf(item), mostPorts - found.size, scope)) found.set(JSON.stringify(one), one);

@@ -3,8 +3,11 @@
 import type { PacketFilter, Random } from '#platform/ports.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 
-/** Once the agent has chosen one of these ports, its packet filter drops other connections to it, even while no sidecar listens there. */
-export const namesPortRange = { first: 15_001, count: 999 };
+/**
+ * Once the agent has chosen one of these ports, its packet filter drops other connections to it, even while no sidecar listens there.
+ * No app gets them, so they end below popular ones, such as 15672 of RabbitMQ.
+ */
+export const namesPortRange = { first: 15_001, count: 299 };
 
 export interface SidecarState {
   process: string;

@@ -72,7 +72,7 @@ const reasonOf = (service: string, pattern: RegExp): Promise<unknown> =>
 
 test('a second machine reaches published TCP and UDP ports, and the app sees its address', async () => {
   const { ip } = cluster.first;
-  const ports = ['8080:80', '8080:80', '8081:80', `${ip}:8082:81`, '8090-8091:80-81', '8080:80/udp', '81'];
+  const ports = ['8080:80', '8080:80', '15672:80', `${ip}:8082:81`, '8090-8091:80-81', '8080:80/udp', '81'];
   const services = {
     web: { command: 'tcp:80 tcp:81 udp:80', ports },
     voice: { command: 'udp:5000 udp:5001', ports: ['5000-5001:5000-5001/udp'] },
@@ -82,7 +82,7 @@ test('a second machine reaches published TCP and UDP ports, and the app sees its
   assert.ok(printed.includes(`\nopen-voice listens at ${ip}:5000-5001 → 5000-5001/udp\n`), printed);
   const chosen = /:(\d{5})$/m.exec(await cluster.first.must(`docker port ${containerOf('open-web')} 81`))?.[1];
   const targets = {
-    tcp: { 8080: 80, 8081: 80, 8082: 81, 8090: 80, 8091: 81, [chosen ?? '']: 81 },
+    tcp: { 8080: 80, 15672: 80, 8082: 81, 8090: 80, 8091: 81, [chosen ?? '']: 81 },
     udp: { 8080: 80, 5000: 5000, 5001: 5001 },
   };
   for (const [protocol, all] of Object.entries(targets))

@@ -265,7 +265,8 @@ test('a user who takes the port of a sidecar or app that is not running, or a vi
 test('the table and the route are written once, and the rules of others stay', async () => {
   const before = await foreignRules();
   await write();
-  assert.deepEqual(await view(), { table: 'current', written: { rules: tableText(facts), range }, isLocal: true });
+  const { firstClientPort: _, ...seen } = await view();
+  assert.deepEqual(seen, { table: 'current', written: { rules: tableText(facts), range }, isLocal: true });
   assert.equal(await foreignRules(), before);
   const { names, control, app, ownControl, wide } = ports;
   await peers.root.ask({ do: 'listen', host: '0.0.0.0', port: names });

@@ -91,7 +91,7 @@ function publicationsOf({ address, hosts, part, protocol, targets }: Mapping, ro
 
 /** A port that is listed twice counts once. */
 export const ports: Rule = (part, scope) => {
-  if (scope.project.jobs.has(scope.service)) return {};
+  if (scope.project.jobs.has(scope.service) || textOf(scope.keys.get('network_mode')) === 'none') return {};
   if (isInternal(scope)) {
     scope.report('note', part, 'ports', 'as with Docker, a service publishes nothing if all its networks are internal');
     return {};

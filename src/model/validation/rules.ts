@@ -226,8 +226,8 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
 }
 
 function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
-  if (publish.length > 0 && network === 'host')
-    refuse('$.run.publish', publish, 'network', 'has no effect with network host: the app listens on the machine itself; leave it out');
+  if (publish.length > 0 && network !== undefined)
+    refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
   const others = [main, ...extraPortsOf(service).map((one) => one.host_port), ...(service.upstreams ?? []).map(({ bind }) => bind)];
   const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {
     const path = `$.run.publish[${at}].host_port`;

@@ -72,7 +72,8 @@ async function flush(): Promise<void> {
 
 await runMain({
   name: 'photoncloud-ctl',
-  ...(process.argv[2] === 'dev' ? { hasChildren: true } : { graceMs: 2000 }),
+  // After a signal, `run` still deletes its job.
+  ...(process.argv[2] === 'dev' ? { hasChildren: true } : { graceMs: process.argv.includes('run') ? 30_000 : 2000 }),
   run: async (signal) => {
     try {
       const stdin = () => buffer(process.stdin);

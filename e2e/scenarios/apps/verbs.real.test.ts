@@ -183,6 +183,17 @@ test('run has the variables, volumes and callees of its service, prints all outp
   assert.deepEqual(await records(), earlier);
 });
 
+test('run prints output while its command runs, and Ctrl-C ends that', async () => {
+  const [program, ...args] = [...commandOf('ctl'), 'run', 'web', 'sh', '-c', 'trap exit TERM; echo begun; sleep 7777 & wait'];
+  const running = spawn(program, args, { env: { ...process.env, ...ctlEnvironment(cluster.dir) }, stdio: ['ignore', 'pipe', 'inherit'] });
+  const exited = once(running, 'exit');
+  assert.equal(String(await once(running.stdout, 'data')), 'begun\n');
+  running.kill('SIGINT');
+  assert.deepEqual(await exited, [130, null]);
+  assert.doesNotMatch(await ctl('get', 'service'), /-run-/);
+  await eventually(cluster, 'only the containers of the stack', async () => (await containers(engine, cluster)).length === 3);
+});
+
 test('a stopped stack has no containers, and starts with its data', async () => {
   await ctl('stack', 'stop', 'shop', '--wait');
   await eventually(cluster, 'no container', async () => (await containers(engine, cluster)).length === 0);

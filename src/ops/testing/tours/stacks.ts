@@ -17,7 +17,10 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
-  assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['run'], { image: 'db:1' });
+  assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['run'], {
+    image: 'db:1',
+    restart_policy: 'on-failure',
+  });
   const refused = bundleOf('services: { db: { image: db, runtime: other } }');
   await assert.rejects(collect(ops.deployStack(context, { stack, bundle: refused })), { code: 'invalid_record' });
   assert.equal((await collect(ops.diffStack(context, { stack, bundle }))).result.changes[0]?.action, 'create');

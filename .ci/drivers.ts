@@ -22,6 +22,7 @@ const otherMeanings = [
   "killMode !== 'process'",
   "contain('process'",
   "{ host: 'docker' }",
+  "dockerProgram = 'docker'",
   // Sections of the agent's configuration.
   "section('docker'",
   "(agentConfig))['docker']",

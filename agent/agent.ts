@@ -155,6 +155,8 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.saved,
     hooks,
     cleaner,
+    // After `cleaner`, which loads its state first.
+    interfaces.pushed?.part({ cleaner, onChange: () => mark('images') }),
     // Running actions and the last report still note events, and writing those needs the session.
     named.events,
     named.session,

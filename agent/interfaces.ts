@@ -17,6 +17,7 @@ import type { UserIds } from './processes/users.ts';
 import type { Engines } from './drivers/engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
+import type { PushedImages } from './images/pushed-images.ts';
 import type { Part } from './part.ts';
 
 /** Facts about the machine. */
@@ -93,6 +94,8 @@ export interface AgentInterfaces {
   engineDisk?: () => Promise<DiskSpace | undefined>;
   /** Learns which volumes are in use. */
   volumes?: Part;
+  /** Absent without a controller, which writes each push to the audit. */
+  pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */

@@ -12,7 +12,7 @@ import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import { createSigner, reportVolume } from '#api/signer-client.ts';
+import { createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
 import { type AgentConfig, pathsOf, readAgentConfig } from './config.ts';
@@ -27,6 +27,7 @@ import { type DebugParts, openDebug } from './debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
 import { hasJoined, readCredentials } from './identity/node-certificate.ts';
+import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from './interfaces.ts';
 import { openPolicy } from './policy.ts';
@@ -124,8 +125,16 @@ interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'st
 
 /** The API for people, unless it is switched off. */
 async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<MainInterfaces>> {
-  if (!config.agent_api.enabled) return {};
   const { asking, credentials, drivers, engines, log, outputs, policy, store, usage } = parts;
+  // Also without the API: the node still has the images of earlier pushes.
+  const pushed = new PushedImages({
+    clock: systemClock,
+    log,
+    store: drivers.find(({ pushes }) => pushes)?.pushes,
+    disk: () => engineDiskOf(drivers),
+    report: (push) => reportPush(asking, push),
+  });
+  if (!config.agent_api.enabled) return { pushed };
   const logs = new NodeLogs(config, drivers, outputs, { clock: systemClock, log });
   const report = (volume: VolumeReport): Promise<void> => reportVolume(asking, volume);
   const volumes = new NodeVolumes({
@@ -134,15 +143,15 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sizes: new DirectorySizes(systemClock),
     report,
   });
-  const functions = { logs, usage, volumes, debug: openDebug(parts) };
+  const functions = { logs, usage, volumes, images: pushed, debug: openDebug(parts) };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules });
-    return { api, logs, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
+    return { api, logs, pushed, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
     logs.close();
-    return {};
+    return { pushed };
   }
 }
 

@@ -1,12 +1,14 @@
 // The agent's API with clients that must get nothing, and with clients that misbehave.
 import assert from 'node:assert/strict';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Socket } from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import { PushedImages } from '#agent/images/pushed-images.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -16,8 +18,10 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
-import { type AgentServer, readItems, readUsage, readVolumes } from '#api/agent-client.ts';
+import { type AgentServer, openChannel, readItems, readUsage, readVolumes } from '#api/agent-client.ts';
 import { type LogItem, usagePath, volumePath, volumesPath } from '#api/agent-protocol.ts';
+import { sendImage } from '#api/image-client.ts';
+import { pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { registerClient } from '#api/clients/register.ts';
@@ -78,6 +82,24 @@ const load: NodeLoad = {
   instances: [{ service: 'web', instance_id: 'web-0', memory_bytes: 50, resources: { memory_bytes: 100 } }],
 };
 
+const pushes = { audited: [] as string[], loaded: [] as string[], isAuditDown: false };
+const images = new PushedImages({
+  clock: systemClock,
+  log: silentLog,
+  disk: async () => undefined,
+  report: async ({ name, user }) => {
+    if (pushes.isAuditDown) throw new PhotonError('api_unreachable', 'no controller answers');
+    pushes.audited.push(`${user}: ${name}`);
+  },
+  store: {
+    listPushed: async () => pushes.loaded,
+    load: async (id, archive) => {
+      for await (const _ of archive('tag'));
+      pushes.loaded.push(id);
+    },
+  },
+});
+
 const deleted: string[] = [];
 const sources: Record<string, (gone: AbortSignal) => AsyncGenerator<LogItem[]>> = { web: numbers, silent: silence };
 
@@ -105,7 +127,7 @@ before(async () => {
       return Promise.resolve(name === 'data');
     },
   };
-  api = await openAgentApi({ ...options, ...noFunctions, logs, volumes, usage: { load: () => Promise.resolve(load) } });
+  api = await openAgentApi({ ...options, ...noFunctions, images, logs, volumes, usage: { load: () => Promise.resolve(load) } });
   server = { name: 'the agent of node-1', host: '127.0.0.1', port: api.port, certificates: [own.fingerprint] };
 });
 
@@ -260,4 +282,39 @@ test('a viewer sees the volumes; only an operator deletes one, if the policy of 
   await assert.rejects(ask(operator, volumePath('other'), 'DELETE'), refused('not_found', /no volume other/));
   await assert.rejects(ask(operator, volumePath('used'), 'DELETE'), refused('conflict', /a container uses/));
   assert.deepEqual(deleted, ['anna: data', 'anna: other']);
+});
+
+test('an image needs the role deployer, a policy without registries and signatures, a record in the audit, and its id', async (t) => {
+  const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
+  const layer = Buffer.alloc(500_000);
+  const config = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }));
+  const push = async (own: { certPem: string; keyPem: string }, { id = digestOf(config), size = layer.length } = {}): Promise<void> => {
+    const sizes = [config.length, size];
+    async function* read(): AsyncGenerator<Buffer> {
+      yield config;
+      for (let left = size; left > 0; left -= layer.length) yield layer;
+    }
+    await sendImage(
+      await openChannel({ server, own, path: pushPath({ id, name: 'app', sizes }), signal }),
+      { sizes, read },
+      () => undefined,
+    );
+  };
+  const deployer = await listed({ role: 'deployer' });
+  await assert.rejects(push(await listed()), refused('policy_refused', /needs the role deployer/));
+  for (const rule of ['registries', 'signed_by'] as const) {
+    t.after(() => delete policy[rule]);
+    policy[rule] = [];
+    await assert.rejects(push(deployer), refused('policy_refused', new RegExp(`policy.${rule}`)));
+    delete policy[rule];
+  }
+  await assert.rejects(push(deployer, { size: 2 ** 40 }), refused('policy_refused', /too large/));
+  pushes.isAuditDown = true;
+  await assert.rejects(push(deployer), /no controller answers/);
+  pushes.isAuditDown = false;
+  // The refusal reaches a client that still has gigabytes to send.
+  await assert.rejects(push(deployer, { id: digestOf(layer), size: 2 ** 34 }), /its configuration has another id/);
+  assert.deepEqual(pushes.loaded, []);
+  await push(deployer);
+  assert.deepEqual([images.ids(), pushes.audited], [[digestOf(config)], ['anna: app', 'anna: app']]);
 });

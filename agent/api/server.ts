@@ -10,17 +10,19 @@ import { repeat } from '#platform/time/periodic.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { ownPrograms, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
+import { parseImagePath } from '#api/image-protocol.ts';
 import type { Credentials } from '#api/signer-client.ts';
 import { parseTunnelPath } from '#api/tunnel-protocol.ts';
 import { ClientGate, refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
+import { answerImages, type ImageSource } from './images.ts';
 import { type LogSource, sendLogs } from './logs.ts';
 import { Tunnels } from './tunnels.ts';
 import { answerUsage, type UsageSource } from './usage.ts';
 import { answerVolumes, type VolumeSource } from './volumes.ts';
 import type { PassResult } from '#agent/part.ts';
 
-export interface AgentApiOptions extends UsageSource, VolumeSource {
+export interface AgentApiOptions extends ImageSource, UsageSource, VolumeSource {
   store: Store;
   clock: Clock;
   log: Log;
@@ -42,7 +44,15 @@ export interface AgentApi {
 const timeoutMs = 10_000;
 const most = 256;
 const renewEveryMs = 60_000;
-const known = ['logs/SERVICE/INSTANCE_ID', 'logs?name=NAME', 'tunnel/SERVICE/INSTANCE_ID', 'debug/SERVICE/INSTANCE_ID', 'usage', 'volumes'];
+const known = [
+  'logs/SERVICE/INSTANCE_ID',
+  'logs?name=NAME',
+  'tunnel/SERVICE/INSTANCE_ID',
+  'debug/SERVICE/INSTANCE_ID',
+  'usage',
+  'volumes',
+  'images/ID',
+];
 
 /** If the port is in use, the kernel chooses another one: clients find it in the node's record. */
 export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> {
@@ -66,6 +76,8 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
         if (method === 'GET' && url === usagePath) return answerUsage(options, client, response);
         const volumes = parseVolumesPath(url);
         if (volumes) return answerVolumes(options, client, volumes.name, request, response);
+        const image = method === 'GET' ? parseImagePath(url) : undefined;
+        if (image) return answerImages(options, client, image, request, response);
         const tunnel = parseTunnelPath(url);
         if (tunnel) return tunnels.answer(tunnel, client, request, response);
         const beside = parseDebugPath(url);

@@ -9,6 +9,14 @@ import type { Usage } from '#plan/usage/usage.ts';
 import type { Clock, Engine, Log, Unit } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
+/** The images that people have pushed for this cluster. */
+export interface PushStore {
+  /** Their ids. Throws engine_*. */
+  listPushed(): Promise<string[]>;
+  /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
+  load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
+}
+
 /** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve people and metrics. */
 export interface Driver {
   /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
@@ -22,6 +30,7 @@ export interface Driver {
   measure(units: readonly Unit[]): Promise<Usage[]>;
   /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
   openDebug(policy: LocalPolicy): FindDebugTarget;
+  readonly pushes?: PushStore;
   /** The directory with images and volumes; undefined if it is on another machine, or not known yet. */
   storageDirectory?(): string | undefined;
 }

@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event } from '#model/generated.ts';
 import { keyOf, reportsPrefix } from '#model/keys.ts';
+import { silentLog } from '#platform/silent-log.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
+import { ImageCleaner, type ImageCleanerOptions } from './image-cleaner.ts';
+import { PushedImages } from './pushed-images.ts';
 
 const dayMs = 86_400_000;
 const searchMs = 5 * 60_000;
@@ -123,3 +126,31 @@ test('with images.remove = false, the agent removes none', () =>
     },
     { images: { ...configOf('x').images, remove: false } },
   ));
+
+test('a pushed image that the state file lacks is kept like a new one, and another push ends its removal', () =>
+  withBed(async ({ clock, host }) => {
+    const ports = host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: '/data' });
+    const id = `sha256:${'1'.repeat(64)}`;
+    const list = async () => [{ id, names: ['pushed:1'], sizeBytes: 1, usedBy: 'none', isPushed: true }];
+    const files = { write: async () => undefined };
+    const engines = { docker: { ...ports.engines.docker, images: { list } } };
+    const signer = { neededImages: async () => [] };
+    const interfaces = { clock, engines, files, log: silentLog, signer } as unknown as ImageCleanerOptions['interfaces'];
+    const cleaner = new ImageCleaner({ interfaces, settings: configOf('node-1').images, path: '/images', onFound: () => undefined });
+    const store = { listPushed: async () => [id], load: async () => undefined };
+    const pushed = new PushedImages({ clock, log: silentLog, store, disk: async () => undefined, report: async () => undefined });
+    const part = pushed.part({ cleaner, onChange: () => undefined });
+    await part.start?.();
+    await part.follow?.(undefined as never);
+    const offered = async (): Promise<string | undefined> => {
+      await clock.advance(searchMs);
+      cleaner.view(true);
+      await clock.advance(1);
+      return cleaner.view(true).unusedImage?.id;
+    };
+    assert.equal(await offered(), undefined);
+    clock.jumpWall(8 * dayMs);
+    assert.equal(await offered(), id);
+    await pushed.keep(id);
+    assert.equal(cleaner.view(true).unusedImage, undefined);
+  }));

@@ -46,7 +46,11 @@ export class ImageCleaner implements Part {
     this.#pulled = (await interfaces.files.readAs(path, (text) => pulledIn(asJson(text)))) ?? [];
   }
 
-  /** Call after each pull. `id`: of the image. */
+  knows(id: string): boolean {
+    return this.#pulled.some((image) => image.id === id);
+  }
+
+  /** Call after each pull and each push. `id`: of the image. */
   async notePulled(name: string, id: string): Promise<void> {
     const names = this.#pulled.find((image) => image.id === id)?.names ?? [];
     const image = { id, names: [...new Set([...names, name])], usedAtMs: this.#options.interfaces.clock.now() };
@@ -61,7 +65,9 @@ export class ImageCleaner implements Part {
       void this.#search();
     }
     const found = this.#found && nowMs - this.#found.atMs < freshMs ? this.#found.image : undefined;
-    return { ...(found && { unusedImage: found }), ...(this.#disk && { engineDisk: this.#disk }) };
+    // It may have been pushed again since the search.
+    const isUnused = found && this.#pulled.some(({ id, usedAtMs }) => id === found.id && usedAtMs === found.usedAtMs);
+    return { ...(isUnused && { unusedImage: found }), ...(this.#disk && { engineDisk: this.#disk }) };
   }
 
   /** Call before a removal: if it fails, the next search decides again. */

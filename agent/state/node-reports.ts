@@ -55,7 +55,7 @@ export class NodeReports implements Part {
   async follow({ reading, snapshot, plan, work }: PassResult): Promise<void> {
     const session = this.#options.session();
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
-    const { apiPort, facts } = this.#options.context.interfaces;
+    const { apiPort, facts, pushed } = this.#options.context.interfaces;
     const conditions = [...reading.conditions, ...(await this.#warningConditions())];
     // The record was valid when the store was found to be trusted.
     const node = JSON.parse(reading.node.value) as Node;
@@ -64,12 +64,14 @@ export class NodeReports implements Part {
     if (problem) conditions.push(problem);
     conditions.push(...this.#options.conditions());
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
+    // Until the engine has answered, the record stays as it is.
+    const images = pushed?.ids() ?? node.images ?? [];
     this.reporter.offer({
       snapshot,
       plan,
       work,
       node,
-      facts: { machineId, hostname, cpuMillicores, memoryBytes, conditions, address, ...(apiPort !== undefined && { apiPort }) },
+      facts: { machineId, hostname, cpuMillicores, memoryBytes, conditions, address, images, ...(apiPort !== undefined && { apiPort }) },
       heartbeatS: reading.heartbeatS,
       session,
     });

@@ -7,6 +7,7 @@ const refuse = (): Promise<never> => Promise.reject(new Error('not part of this 
 export const noFunctions = {
   logs: { read: () => Promise.resolve(undefined), gone: () => Promise.resolve([]) },
   usage: { load: refuse },
+  images: { keep: refuse, receive: refuse },
   volumes: { list: refuse, remove: refuse },
   debug: new DebugSessions({ log: silentLog, policy: () => ({}), find: () => Promise.resolve(undefined), report: refuse }),
 };

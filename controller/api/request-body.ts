@@ -10,6 +10,7 @@ import {
   type DebugReport,
   type JoinRequest,
   mostImages,
+  type PushReport,
   type RefusalsReport,
   type VolumeReport,
 } from '#api/protocol.ts';
@@ -95,6 +96,12 @@ const volumeFields: Record<keyof VolumeReport, Check> = { user: text(256), volum
 
 export function readVolumeReport(body: Buffer): VolumeReport {
   return check(parse(body), volumeFields, Object.keys(volumeFields)) as unknown as VolumeReport;
+}
+
+const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: text(71, /^sha256:[0-9a-f]{64}$/), name: text(256) };
+
+export function readPushReport(body: Buffer): PushReport {
+  return check(parse(body), pushFields, Object.keys(pushFields)) as unknown as PushReport;
 }
 
 const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za-z0-9_]+$/), count: amount(1e12) };

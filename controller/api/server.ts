@@ -31,6 +31,7 @@ import {
   readDebugReport,
   readImages,
   readJoinRequest,
+  readPushReport,
   readRefusals,
   readVolumeReport,
 } from './request-body.ts';
@@ -254,12 +255,13 @@ class Handler {
       this.#callerOf(request.socket as TLSSocket);
       return { status: 200, body: this.#facts() };
     }
-    const routes = [paths.certificates, paths.refusals, paths.debug, paths.images, paths.volumes];
+    const routes = [paths.certificates, paths.refusals, paths.debug, paths.images, paths.pushes, paths.volumes];
     if (!routes.some((path) => route === `POST ${path}`)) return unknownRoute;
     const caller = await this.#slices.run(() => this.#callerOf(request.socket as TLSSocket, route === `POST ${paths.certificates}`));
     if (route === `POST ${paths.images}`) return this.#images(caller, await readBody(request, imagesBytes));
     const body = await readBody(request);
     if (route === `POST ${paths.debug}`) return this.#debugged(caller, body);
+    if (route === `POST ${paths.pushes}`) return this.#pushed(caller, body);
     if (route === `POST ${paths.volumes}`) return this.#volumeDeleted(caller, body);
     return route === `POST ${paths.certificates}` ? this.#certificate(caller, body, log) : this.#refused(caller, body);
   }
@@ -325,6 +327,14 @@ class Handler {
     const { user, volume } = readVolumeReport(body);
     if (this.#asked.fail(nodeId) === 'limited') return limited;
     return this.#record({ actor, action: 'volume_delete_requested', subject: `volume ${volume} on ${nodeId}`, reason: user });
+  }
+
+  /** As above: the node is the actor. */
+  async #pushed({ nodeId, spiffeId: actor }: Caller, body: Buffer): Promise<Answer> {
+    const { image, name, user } = readPushReport(body);
+    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    const reason = `${user}: ${name}`.slice(0, 512);
+    return this.#record({ actor, action: 'image_push_requested', subject: `image ${image} on ${nodeId}`, reason });
   }
 
   async #record(act: Omit<Act, 'result'>): Promise<Answer> {

@@ -1,7 +1,7 @@
 // The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
 //   GET /v1/logs/{service}/{instance_id}?after&since&tail&grep&follow → 200, a LogItem as JSON on each line
 //   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
-// tunnel-protocol.ts defines GET /v1/tunnel.
+// tunnel-protocol.ts defines GET /v1/tunnel, and image-protocol.ts GET /v1/images.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/usage/usage.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
@@ -103,7 +103,8 @@ export function isRelayed(url: string): boolean {
 
 /** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
-  const [, nodeId, rest] = /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
+  const [, nodeId, rest] =
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|images)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };
 }
 

@@ -26,6 +26,8 @@ import { findAgent } from './clients/find-agent.ts';
 import { type ClientIdentity, type ClientOptions, registerClient } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
 import { findRoot } from './find-root.ts';
+import { sendImage } from './image-client.ts';
+import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
 /** The cluster to ask, and the person on whose behalf to ask. */
@@ -87,6 +89,20 @@ export class ClusterAgents {
   async deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void> {
     const ask = (request: AgentRequest) => readVolumes({ ...request, method: 'DELETE', answerMs: deletionMs });
     for await (const _ of this.#ask(nodeId, volumePath(name), signal, ask));
+  }
+
+  async keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      for await (const _ of this.#ask(nodeId, imagePath(id), signal, readItems));
+      return true;
+    } catch (thrown) {
+      if (asPhotonError(thrown).code === 'not_found') return false;
+      throw thrown;
+    }
+  }
+
+  async pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void> {
+    await sendImage(await this.#channel(nodeId, pushPath(image), signal), image, onSent);
   }
 
   async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {

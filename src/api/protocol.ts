@@ -8,6 +8,7 @@
 //   POST /v1/debug          DebugReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/images         ImagesRequest; with a node's certificate → 200 ImagesAnswer
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 export const paths = {
@@ -20,6 +21,7 @@ export const paths = {
   debug: '/v1/debug',
   images: '/v1/images',
   volumes: '/v1/volumes',
+  pushes: '/v1/pushes',
 } as const;
 
 /** The roots to trust, all in one PEM; they change during a CA rotation. */
@@ -111,4 +113,13 @@ export const mostImages = 100;
 export interface VolumeReport {
   user: string;
   volume: string;
+}
+
+/** A person sends an image to the calling node. */
+export interface PushReport {
+  user: string;
+  /** Its id. */
+  image: string;
+  /** Its name on the person's machine. */
+  name: string;
 }

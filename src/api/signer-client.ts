@@ -18,6 +18,7 @@ import {
   type ImagesRequest,
   paths,
   type RefusalsReport,
+  type PushReport,
   type VolumeReport,
 } from './protocol.ts';
 import { identityOn, type SpiffeIdentity } from '#pki/spiffe.ts';
@@ -78,6 +79,11 @@ function readNeededImages(api: string, answer: ApiAnswer): string[] {
 /** Resolves when the deletion of a volume is in the audit. */
 export function reportVolume(options: SignerOptions, report: VolumeReport): Promise<void> {
   return ask(options, paths.volumes, report, checkAccepted);
+}
+
+/** Resolves when the push of an image is in the audit. */
+export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
+  return ask(options, paths.pushes, report, checkAccepted);
 }
 
 function checkAccepted(api: string, answer: ApiAnswer): void {

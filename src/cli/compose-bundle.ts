@@ -3,6 +3,7 @@
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -69,15 +70,21 @@ async function localConfiguration(
   return answer?.status === 200 ? answer.text : undefined;
 }
 
-/** Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems. */
+/**
+ * Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems.
+ * `build` builds an image, and returns its id.
+ */
 export async function collectBundle(
   { envFile = [], file, profile = [] }: ComposeFlags,
   env: Environment,
   stack?: string,
+  build?: (one: ImageBuild) => Promise<string>,
 ): Promise<ComposeBundle> {
   const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
-  const { bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  const { builds, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  // First, because the volumes of the new images count.
+  if (build) for (const one of builds) bundle.built = { ...bundle.built, [one.image]: await build(one) };
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {

@@ -31,6 +31,7 @@ import { addEditCommand } from './commands/edit.ts';
 import { addEventsCommand } from './commands/events.ts';
 import { addGetCommand } from './commands/get.ts';
 import { addGrantCommands } from './commands/grant.ts';
+import { addImageCommands } from './commands/image.ts';
 import { addInitCommand } from './commands/init.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
@@ -212,6 +213,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addPortForwardCommand(program, action);
   addTopCommand(program, action);
   addVolumeCommands(program, action);
+  addImageCommands(program, action, host.env);
   addDebugCommand(program, action, host);
   addExecCommand(program, action, host);
   addCopyCommand(program, action, host.streams);

@@ -3,6 +3,8 @@
 // are included whole.
 import { PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
+import { isImageId } from '#plan/shared/image.ts';
+import type { ImageBuild } from './build.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
@@ -27,6 +29,8 @@ export interface ComposeBundle {
   files: Record<string, Pick<FoundFile, 'kind' | 'text' | 'restricted'> & { executable?: boolean }>;
   /** The paths that images declare as volumes, or why they could not be read. */
   image_volumes?: Record<string, string[] | { error: string }>;
+  /** Ids of the images that were just built for the files, by name. `deployStack` sends them to the nodes. */
+  built?: Record<string, string>;
 }
 
 /** The machine that has the compose files. */
@@ -53,7 +57,7 @@ export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
   machine: ComposeMachine,
   stack: string | undefined,
-): { bundle: ComposeBundle; images: string[] } {
+): { bundle: ComposeBundle; images: string[]; builds: ImageBuild[] } {
   const bundle: ComposeBundle = { ...request, variables: {}, files: {} };
   const variables = new Map<string, string>();
   const get = (name: string): string | undefined => {
@@ -81,7 +85,7 @@ export function packBundle(
     ...(stack !== undefined && { stack }),
   });
   bundle.variables = Object.fromEntries(variables);
-  return { bundle, images: imagesOf(conversion) };
+  return { bundle, images: imagesOf(conversion), builds: conversion.builds };
 }
 
 /** The images of all services, each once. */
@@ -132,6 +136,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   profiles: [isTexts, 'a list of names'],
   variables: [isMapOf(isText), 'texts by name'],
   files: [isMapOf(isFile), '{kind, text, executable} by path, each with at most 256 KiB'],
+  built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
   image_volumes: [
     (value = {}) => isMapOf((one) => isTexts(one) || (isObject(one) && isText(one['error'])))(value),
     'a list of paths, or {error}, by image',

@@ -287,7 +287,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['deploy: { mode: global, replicas: 2 }', /deploy.replicas is ignored/],
   ['deploy: { placement: { constraints: [node.role == manager] } }', /node.role == manager is refused/],
   ['deploy: { update_config: { order: start-first } }\nvolumes: ["data:/a"]', /order is ignored: only one instance/],
-  ['build: .', /build: build the image example\/web:1 and push it/],
+  ['build: .', /build: to build the image example\/web:1 and send it to the machines, add --build/],
   ['extends: other', /extends is refused: there is no service other/],
   ['x-photoncloud: { name: other }', /x-photoncloud.name is refused: it follows/],
   ['x-photoncloud: { routs: [] }', /routs is refused: .*did you mean routes/],

@@ -5,6 +5,7 @@ import { dataVolumes } from '#model/defaults.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { allowing, isCalled } from '#plan/stacks/policies.ts';
+import { buildsOf, type ImageBuild } from './build.ts';
 import { checkModel } from './check.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
@@ -33,6 +34,8 @@ export interface ComposeInput {
   files: Files;
   /** Paths that images declare as volumes, by image. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** Names of the images that were built. */
+  built?: ReadonlySet<string>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
   stack?: string;
   /** Also create the policies that let the services call each other in a cluster of this environment. */
@@ -45,6 +48,8 @@ export interface Conversion {
   /** Names of the stack's services that the files have, but whose profiles are not enabled. */
   inactive: readonly string[];
   findings: Finding[];
+  /** In the order in which they must run. */
+  builds: ImageBuild[];
 }
 
 interface Draft {
@@ -58,6 +63,7 @@ export function convertCompose(input: ComposeInput): Conversion {
   const { findings: found, report } = collectFindings();
   const project = loadProject(input, report);
   const drafts = project ? draftsOf(project, input, report) : [];
+  const builds = buildsOf(drafts.map(({ scope }) => scope));
   const services = drafts.map((draft) => {
     const { scope } = draft;
     const hasCallers = draft.record.kind !== 'job' && draft.record.run?.network !== 'none';
@@ -71,9 +77,9 @@ export function convertCompose(input: ComposeInput): Conversion {
   const findings = sortFindings(found);
   const isRefused = findings.some(({ effect }) => effect === 'refused');
   const inactive = project?.inactive ?? [];
-  if (isRefused) return { services: [], policies: [], inactive, findings };
+  if (isRefused) return { services: [], policies: [], builds: [], inactive, findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { services, policies, inactive, findings };
+  return { services, policies, builds, inactive, findings };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {
@@ -104,6 +110,7 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
     model,
     variables,
     files,
+    built: input.built ?? new Set(),
     names: namesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
     jobs: new Set(jobs.map(([job]) => job)),

@@ -20,6 +20,8 @@ export interface Project {
   names: ReadonlyMap<string, ServiceName>;
   /** Records of the stack's services whose profiles are not enabled. */
   inactive: readonly string[];
+  /** Names of the images that were built. */
+  built: ReadonlySet<string>;
   /** Services that others wait for until they have ended. */
   jobs: ReadonlySet<string>;
 }

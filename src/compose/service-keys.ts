@@ -1,5 +1,6 @@
 // The rules for the keys of a service.
 import type { Run } from '#model/generated.ts';
+import { build } from './build.ts';
 import { checkFields } from './check.ts';
 import { command, entrypoint } from './command-line.ts';
 import { containerKeys } from './container-keys.ts';
@@ -21,14 +22,6 @@ function textsOf(fields: Fields): Record<string, string> {
 }
 
 const image: Rule = (part) => ({ run: { image: textOf(part) } });
-
-/** Images that no registry has are named like this. */
-const build: Rule = (part, { keys, project, report, service }) => {
-  const own = textOf(keys.get('image'));
-  const name = own || `localhost/${project.name}-${service.toLowerCase()}:latest`;
-  report('note', part, 'build', `build the image ${name} and ${own ? 'push it' : 'load it on each machine that runs the app'}`);
-  return { run: { image: name } };
-};
 
 /** The variables of env files, or the labels of label files. */
 function fileVariables(part: Part, key: string, { project, report }: Scope): [string, string][] {

@@ -288,7 +288,7 @@ export interface Run {
    */
   driver?: 'docker' | 'process';
   /**
-   * Image reference; driver docker only.
+   * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
    */
   image?: string;
   /**
@@ -1781,6 +1781,14 @@ export interface NodeReport {
    */
   trusted_cas?: string[];
   /**
+   * Ids of the images that people have pushed to the node.
+   *
+   * @maxItems 256
+   *
+   * Items: Id of an image.
+   */
+  images?: string[];
+  /**
    * Conditions that hold now.
    *
    * @maxItems 40
@@ -1973,6 +1981,14 @@ export interface Node {
    * Items: Id of a CA.
    */
   trusted_cas?: string[];
+  /**
+   * Ids of the images that people have pushed to this node, as its agent reports. A service whose `run.image` is an id runs only on nodes that list it.
+   *
+   * @maxItems 256
+   *
+   * Items: Id of an image.
+   */
+  images?: string[];
   /**
    * Conditions that hold now.
    *

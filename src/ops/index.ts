@@ -56,6 +56,7 @@ export { suggestMissingPolicies } from './policies/suggestions.ts';
 
 // Through agents
 export { findDebugInstance, findRunningInstances } from './agents/debug.ts';
+export { pushImage } from './agents/images.ts';
 export { readFailedOutput, readLastOutput } from './agents/logs/last-output.ts';
 export { readLogs } from './agents/logs/read.ts';
 export { findTunnelDestination } from './agents/tunnels.ts';

@@ -31,6 +31,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
   const stats = new DockerStats(docker.socket);
   return {
     engine,
+    pushes: engine.images,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
     openDebug: (policy) => {

@@ -71,7 +71,7 @@ const outputLines = 2_000;
 const killTimeoutMs = 20_000;
 
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
-export function createDockerEngine(options: DockerOptions): ContainerEngine {
+export function createDockerEngine(options: DockerOptions): ContainerEngine & { images: DockerImages } {
   return new DockerEngine(options);
 }
 
@@ -271,7 +271,7 @@ class DockerEngine implements ContainerEngine {
     const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, isNewer);
     const protectsSubmounts = hasRecursiveReadOnly(machine) && spec.volumes.some(({ readOnly }) => readOnly);
     const client = (healthcheck && isNewer) || protectsSubmounts ? this.#newer : this.#work;
-    const body = containerBody(spec, secretEnv, {
+    const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
       cgroupDriver,
       cpus,
       healthcheck,

@@ -1,5 +1,6 @@
-// Finds, pulls and removes images. A local image is used as it is; a missing one is pulled once for all callers, with this node's login.
+// Finds, pulls, loads and removes images. A local image is used as it is; a missing one is pulled once for all callers, with this node's login.
 // Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry.
+import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
@@ -8,7 +9,8 @@ import { loginAdvice, type RegistryLogin, registryOf, wantsLogin } from '#regist
 import type { StoredImage } from '#plan/node/images/view.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
-import { fullReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import type { PushStore } from '#agent/drivers/driver.ts';
+import { fullReference, isImageId, referenceOf, registryHostOf } from '#plan/shared/image.ts';
 import { labelNames } from './container-spec.ts';
 import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from './errors.ts';
 import { findLogin } from '#registry/logins.ts';
@@ -52,7 +54,7 @@ export interface DockerImagesOptions {
   guard: PullGuard | undefined;
 }
 
-export class DockerImages implements ImageStore {
+export class DockerImages implements ImageStore, PushStore {
   readonly #options: DockerImagesOptions;
   readonly #pulls = new Map<string, Pull>();
   /** The removal that is running, by the full references of its image. */
@@ -69,7 +71,7 @@ export class DockerImages implements ImageStore {
     if (image.startsWith('sha256:')) {
       throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
         facts: { image },
-        next: 'Name the image by repository and tag or digest',
+        next: `Send it from a machine whose Docker has it: photoncloud-ctl image push ${image}`,
       });
     }
     const registry = registryHostOf(image);
@@ -118,10 +120,52 @@ export class DockerImages implements ImageStore {
         names: [...((tags as string[] | null) ?? []), ...(digests ?? [])].filter((name) => !name.startsWith(nameless)),
         sizeBytes,
         usedBy: foreign.has(id) || parents.has(id) ? 'others' : used.has(id) ? 'cluster' : 'none',
+        ...this.#pushedIds(tags).map((own) => ({ id: own, names: [this.#tagOf(own)], isPushed: true as const }))[0],
       }));
     } catch (error) {
       throw engineError(error, 'list the images');
     }
+  }
+
+  /** The only name that a push sets. The cluster is part of it, because several may use one engine. */
+  #tagOf(id: string): string {
+    return id.replace('sha256', this.#pushRepository());
+  }
+
+  #pushRepository(): string {
+    return `localhost/photoncloud-pushed/${this.#options.clusterId}`;
+  }
+
+  #pushedIds(tags: readonly string[] | null | undefined): string[] {
+    return (tags ?? []).map((tag) => tag.replace(this.#pushRepository(), 'sha256')).filter(isImageId);
+  }
+
+  async listPushed(): Promise<string[]> {
+    await this.#removal?.done.catch(() => undefined);
+    try {
+      const images = await this.#options.unary.listImages({ filters: { reference: [this.#pushRepository()] } });
+      return images.flatMap(({ RepoTags: tags }) => this.#pushedIds(tags));
+    } catch (error) {
+      throw engineError(error, 'list the images');
+    }
+  }
+
+  async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {
+    const body = Readable.from(archive(this.#tagOf(id)), { objectMode: false });
+    let failure: string | undefined;
+    try {
+      failure = await readProgress(await this.#options.stream.loadImage(body, { quiet: true }), () => undefined);
+    } catch (error) {
+      throw body.errored ?? engineError(error, 'load the image');
+    } finally {
+      body.destroy();
+    }
+    if (failure !== undefined) throw new PhotonError('engine_failed', `Docker could not load the image: ${failure}`);
+  }
+
+  /** The name by which the engine knows an image. If it keeps images in containerd, it gives a pushed one another id. */
+  async localName(image: string): Promise<string> {
+    return isImageId(image) && (await this.#inspectAs(this.#tagOf(image))) ? this.#tagOf(image) : image;
   }
 
   async remove(names: readonly string[]): Promise<void> {
@@ -160,6 +204,10 @@ export class DockerImages implements ImageStore {
     // The name becomes a part of a URL, and a deployer can write any text to the store.
     if (!imageReference.test(image))
       throw new PhotonError('image_missing', `${JSON.stringify(image)} is not the name of an image`, { next: 'Correct run.image' });
+    return this.#inspectAs(await this.localName(image));
+  }
+
+  async #inspectAs(image: string): Promise<Docker.ImageInspectInfo | undefined> {
     try {
       return await this.#options.unary.getImage(image).inspect();
     } catch (error) {

@@ -1,6 +1,7 @@
 // stack deploy|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
+import type { ImagesContext } from '#ops/agents/images.ts';
 import { deleteStack } from '#ops/stacks/delete.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
 import { listStacks, stackStatus } from '#ops/stacks/list.ts';
@@ -8,6 +9,7 @@ import { isDone } from '#ops/stacks/state.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
+import { withLocalDocker } from '#cli/local-docker.ts';
 import type { Environment } from '#cli/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
@@ -23,16 +25,21 @@ import { addStackControl } from './stack-control.ts';
 export function addStackCommands(program: Command, action: Action, env: Environment): void {
   const stacks = program.command('stack').description('deploy compose files, and manage what they started');
   composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
+    .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())
     .action(
-      action(async (context, stack, { allowHostAccess, dryRun, laterRevisions, prune, wait, ...flags }) => {
+      action(async (context, stack, { allowHostAccess, build, dryRun, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
-        const input = { stack, prune, laterRevisions, bundle: await collectBundle(flags, env, stack) };
-        return dryRun ? preview(context, input) : deploy(context, input, { allowHostAccess, laterRevisions }, wait);
+        return withLocalDocker(env, context.signal, async (docker) => {
+          const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
+          const input = { stack, prune, laterRevisions, bundle };
+          if (dryRun) return preview(context, input);
+          return deploy({ ...context, findImage: docker.find }, input, { allowHostAccess, laterRevisions }, wait);
+        });
       }),
     );
   stacks
@@ -73,7 +80,7 @@ async function preview(context: Context, input: DeployInput): Promise<number> {
   return exitCodes.done;
 }
 
-async function deploy(context: Context, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
+async function deploy(context: Context & ImagesContext, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
   const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
   const deployed = await withConsent(shown.terminal, flags, (consent) =>

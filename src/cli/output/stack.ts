@@ -1,5 +1,6 @@
 // Prints the progress of operations on stacks and compose files.
 import { describeFinding } from '#compose/file/findings.ts';
+import { bytesText } from '#model/bytes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { PlannedChange } from '#ops/apply/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
@@ -23,6 +24,10 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
       return terminal.err(`${visible(event.message)}\n`);
     case 'note':
       return terminal.out(`${visible(event.message)}\n`);
+    case 'sending':
+      return terminal.out(`sending ${event.name} to ${event.node_id}: ${bytesText(event.sent_bytes)} of ${bytesText(event.total_bytes)}\n`);
+    case 'sent':
+      return terminal.out(`sent ${event.name} to ${event.node_id}: ${bytesText(event.total_bytes)}\n`);
     case 'planned':
       return printPlan(terminal, event.changes);
     case 'written':

@@ -38,10 +38,21 @@ const lastByTarget: Form = (part) => {
   return isList(part) ? { ...part, value: [...new Map(part.value.map((item) => [normalizePath(targetOf(item)), item])).values()] } : part;
 };
 
+const buildForms: ReadonlyMap<string, Form> = new Map([
+  ...['additional_contexts', 'args', 'labels', 'ssh'].map((key) => [key, pairs(/=/)] as const),
+  ['extra_hosts', pairs(/[=:]/)],
+]);
+
+const build: Form = (part) =>
+  withFields(
+    part,
+    part.value instanceof Map ? [...fieldsOf(part)].map(([key, one]) => [key, buildForms.get(key)?.(one) ?? one]) : [['context', part]],
+  );
+
 const forms: ReadonlyMap<string, Form> = new Map(
   Object.entries({
     annotations: pairs(/=/),
-    build: (part) => (part.value instanceof Map ? part : withFields(part, [['context', part]])),
+    build,
     depends_on: named((item) => new Map([['condition', { ...item, value: 'service_started' }]])),
     dns: listed,
     dns_opt: listed,

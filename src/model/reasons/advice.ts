@@ -47,7 +47,8 @@ const editMeta = 'photoncloud-ctl edit cluster';
 
 function signatureAdvice(image: string, found: string | undefined): string {
   const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
-  if (found === 'no_registry') return 'push the image to a registry, sign it there with cosign sign --key, and use that name in run.image';
+  if (found === undefined || found === 'no_registry')
+    return 'push the image to a registry, sign it there with cosign sign --key, and use that name in run.image';
   if (found === 'other_key') return `if you trust that key, add it to policy.signed_by and restart the agent; otherwise ${sign}`;
   if (found === 'too_many') return `delete the signatures and attestations that you do not need; cosign tree ${image} lists them`;
   return found === 'unsupported' ? `the agent reads only signatures of cosign sign with an ECDSA key; ${sign}` : sign;

@@ -31,3 +31,7 @@ export function releaseVolumeCommand(...slots: string[]): string {
 export function uncordonCommand(node: string): string {
   return `photoncloud-ctl node uncordon ${node}`;
 }
+
+export function pushCommand(image: string, node: string): string {
+  return `photoncloud-ctl image push ${image} --node ${node}`;
+}

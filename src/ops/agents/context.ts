@@ -1,5 +1,6 @@
 // The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
@@ -23,6 +24,10 @@ export interface Agents<Channel = unknown> {
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
+  /** Whether a node has a pushed image. It then keeps it as if it was pushed now. */
+  keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
+  /** Throws `conflict` if the node has no room, and `engine_failed` if it can't load the image. `onSent` gets the bytes so far. */
+  pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
   /** A channel for one TCP connection. Throws `not_found` if the app does not accept it. */

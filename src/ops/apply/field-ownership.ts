@@ -43,6 +43,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     drivers: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',
+    images: 'agent',
     api_port: 'agent',
   },
   instance: {

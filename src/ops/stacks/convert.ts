@@ -7,6 +7,7 @@ import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import type { OpContext } from '#ops/context.ts';
 import { documentOf } from '#ops/records/read.ts';
+import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
 import type { FindingEvent, MessageEvent } from './events.ts';
 
 /** The input of `convertBundle`. */
@@ -28,12 +29,20 @@ export function* convertRecords(
 ): Generator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   checkBundle(bundle);
-  const input = { ...inputOf(bundle), ...(environment && { environment }), ...(stack !== undefined && { stack }) };
+  const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
+  const input = {
+    ...inputOf(bundle),
+    built: new Set(built.keys()),
+    ...(environment && { environment }),
+    ...(stack !== undefined && { stack }),
+  };
   const imageVolumes = yield* readImageVolumes(bundle, convertCompose(input), running);
   const result = convertCompose({ ...input, imageVolumes });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
-  return result;
+  // Other names stay: a deployer could have pinned them in the running services.
+  const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
+  return { ...result, services: result.services.map((service) => withBuiltImage(service, ids)) };
 }
 
 /** If an image can't be read, its services keep the volumes that they have. */

@@ -9,6 +9,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
+import { type ImagesContext, sendBuiltImages } from '#ops/agents/images.ts';
 import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
@@ -25,6 +26,7 @@ import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
+import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
@@ -63,19 +65,31 @@ async function* planStack(
 export async function* diffStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const { changes, left } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
+  if (Object.keys(input.bundle.built ?? {}).length > 0)
+    warnings.push('The built images were not sent, so nodes may lack them in this preview');
   return { ...(await previewChanges(context, changes, grantOptionsOf(input, left))), warnings };
 }
 
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none, and
- * `GrantNeeded`.
+ * `GrantNeeded`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  */
-export async function* deployStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
+export async function* deployStack(context: OpContext | ImagesContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
   const { changes, left, present } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
+  const { built = {} } = input.bundle;
+  refuseUnseenImages(changes, grants, Object.values(built));
   yield { type: 'planned', changes: changes.map(plannedOf) };
+  if (Object.keys(built).length > 0) {
+    if (!('findImage' in context)) throw new PhotonError('unsupported', 'the bundle has built images, but the caller cannot send images');
+    yield* sendBuiltImages(
+      context,
+      built,
+      changes.filter(isService).map(({ record }) => record as Service),
+    );
+  }
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
   for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))
@@ -137,6 +151,19 @@ function refuseForeign(stack: string, changes: readonly Change[]): void {
     where: `stack ${stack}`,
     next: `Deploy under another name, or delete it first: photoncloud-ctl delete ${manifest.name}`,
   });
+}
+
+function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantChange[], built: readonly string[]): void {
+  for (const { base, manifest, record } of changes.filter(isService)) {
+    const service = record as Service;
+    const { after, before } = grants.find((one) => one.service === service.name) ?? {};
+    const stored = { service: base as Service | undefined, grant: before };
+    if (after && grantsUnseenImage({ before: stored, after: { service, grant: after } }, built))
+      throw new PhotonError('invalid_argument', 'no grant covers the image of its last build; nothing was written', {
+        where: manifest.name,
+        next: 'Add --build, so that the grant is for an image that you have built',
+      });
+  }
 }
 
 /** Jobs start before the services that wait for them change: these would otherwise start after a run of the previous revision. */

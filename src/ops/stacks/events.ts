@@ -1,5 +1,6 @@
 // The progress of operations on stacks.
 import type { Finding } from '#compose/file/findings.ts';
+import type { ImageEvent } from '#ops/agents/images.ts';
 import type { PlannedChange } from '#ops/apply/change.ts';
 import type { Written } from '#ops/records/written.ts';
 
@@ -18,5 +19,6 @@ export interface FindingEvent extends Finding {
 export type StackEvent =
   | MessageEvent
   | FindingEvent
+  | ImageEvent
   | { type: 'planned'; changes: PlannedChange[] }
   | { type: 'written' | 'deleted'; records: Written[] };

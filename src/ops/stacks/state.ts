@@ -2,6 +2,7 @@
 import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
@@ -49,12 +50,12 @@ export async function readStates(context: OpContext, services: readonly Found[])
   });
 }
 
-function programOf(run: Service['run']): string {
-  return run?.image ?? (run?.command ?? []).join(' ');
+function programOf(service: Service): string {
+  return imageNameOf(service) ?? (service.run?.command ?? []).join(' ');
 }
 
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
-  const common = { service: job.name, desired: 1, image: programOf(job.run) };
+  const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
@@ -71,7 +72,12 @@ function stateOfService(
   const replicas = run && !isGlobal(record) ? { replicas: replicasOf(record) } : undefined;
   const observed = { service: modRevision, status, instances: instances.valid, unreadable: instances.unreadable, ...replicas };
   const { state, text } = progressOf({ service: name, modRevision }, observed);
-  const common = { service: name, ready: status?.ready ?? 0, desired: replicas?.replicas ?? status?.desired ?? 0, image: programOf(run) };
+  const common = {
+    service: name,
+    ready: status?.ready ?? 0,
+    desired: replicas?.replicas ?? status?.desired ?? 0,
+    image: programOf(record),
+  };
   if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
   if (state === 'done') {
     const published = instances.valid.flatMap((one) => (one.state === 'ready' ? describePublished(run, one.ip) : []));

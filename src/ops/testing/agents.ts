@@ -1,9 +1,11 @@
 // Agents in memory, for tests of operations and commands.
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/agents/context.ts';
+import type { ImagesContext } from '#ops/agents/images.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
@@ -16,6 +18,8 @@ export interface MemoryNode {
   gone?: GoneInstance[];
   load?: NodeLoad;
   volumes?: NodeVolume[];
+  /** Ids of pushed images. */
+  images?: string[];
 }
 
 /** The agents of other nodes than `nodes` do not answer. They allow tunnels, but have no channels. */
@@ -58,6 +62,14 @@ export class MemoryAgents implements Agents<never> {
     this.deleted.push(`${name} on ${nodeId}`);
   }
 
+  async keepImage(nodeId: string, id: string): Promise<boolean> {
+    return this.#node(nodeId).images?.includes(id) === true;
+  }
+
+  async pushImage(nodeId: string, { id }: PushRequest): Promise<void> {
+    (this.#node(nodeId).images ??= []).push(id);
+  }
+
   async checkTunnel(nodeId: string, _request: TunnelRequest): Promise<void> {
     this.#node(nodeId);
   }
@@ -95,4 +107,23 @@ export async function putWebOn(context: OpContext, ...nodeIds: string[]): Promis
 /** A line that an app wrote `ms` after 1970, which is also its position. */
 export function lineAt(ms: number, text: string): LogItem {
   return { time: new Date(ms).toISOString(), text, at: String(ms) };
+}
+
+/** Writes the session of a node's agent. */
+export async function putAlive(context: OpContext, nodeId: string): Promise<void> {
+  const session = {
+    session: 'b7b0c7d4',
+    agent_uid: '6d0f2b0c',
+    machine_id: nodeId,
+    boot_id: '4b1e',
+    address: '10.0.0.1',
+    version: '0.1.0',
+  };
+  const lease = await context.store.leaseGrant(3600);
+  await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', nodeId), value: JSON.stringify(session), lease }]);
+}
+
+/** Finds images without content. `ids`: by name. */
+export function imagesOf(ids: Readonly<Record<string, string>>): ImagesContext['findImage'] {
+  return async (name) => ({ id: ids[name] ?? '', name, open: async () => ({ sizes: [0], read: async function* () {} }) });
 }

@@ -3,6 +3,7 @@
 import type { ClientCertificate, NodePolicy, RevokedCertificate } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { type PersonRole, personRoles } from './access-roles.ts';
+import { ruleAgainstPushes } from './node-policy.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 
 /** The functions of the API, each with the rule of the node's policy that can switch it off, and with the role that it needs. */
@@ -17,7 +18,9 @@ const functions = {
   exec: { rule: 'exec', role: 'operator' },
   /** To delete one. */
   volumes: { rule: 'volumes', role: 'operator' },
-} as const satisfies Record<string, { rule: keyof NodePolicy; role: PersonRole }>;
+  /** To send an image: a deployer chooses images anyway. The rules about images switch it off. */
+  push: { rule: undefined, role: 'deployer' },
+} as const satisfies Record<string, { rule: keyof NodePolicy | undefined; role: PersonRole }>;
 export type ApiFunction = keyof typeof functions;
 
 /** Whether the certificate is valid now. */
@@ -29,5 +32,6 @@ export function isAccepted(client: ClientCertificate, revocation: RevokedCertifi
 export function functionRefusal(asked: ApiFunction, { role }: ClientCertificate, policy: NodePolicy): string | undefined {
   const { role: needed, rule } = functions[asked];
   if (personRoles.indexOf(role) < personRoles.indexOf(needed)) return `this needs the role ${needed}, and you have ${role}`;
-  return policy[rule] === false ? `the policy of this node does not allow it (policy.${rule})` : undefined;
+  const against = rule === undefined ? ruleAgainstPushes(policy) : policy[rule] === false ? rule : undefined;
+  return against && `the policy of this node does not allow it (policy.${against})`;
 }

@@ -43,6 +43,8 @@ const cases: [name: string, policy: NodePolicy, run: Run, refused?: string][] = 
   ['a process on a strict node', { strict: true }, { driver: 'process', command: ['/app'] }],
   ['an image of Docker Hub', { registries: ['docker.io'] }, { image: 'team/app:1' }],
   ['an image of another registry', { registries: ['docker.io'] }, { image: 'ghcr.io/team/app:1' }, 'registries: ghcr.io'],
+  ['a pushed image with registries', { registries: ['docker.io'] }, { image: `sha256:${'0'.repeat(64)}` }, 'registries: a pushed image'],
+  ['a pushed image with signed_by', { signed_by: ['/key'] }, { image: `sha256:${'0'.repeat(64)}` }, 'signed_by: a pushed image'],
   ['a process without an image', { registries: [] }, { driver: 'process', command: ['/app'] }],
   ['a low port', { low_ports: false }, { image: 'app:1', host_port: 443 }, 'low_ports: port 443'],
   ['a high port', { low_ports: false }, { image: 'app:1', host_port: 8443 }],

@@ -5,7 +5,7 @@
 import { claimedPortsOf, type PortsSpec } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
+import { isImageId, registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
 import { hostAccessOf, isWithin, parseAccess } from './host-access.ts';
 import { normalizePath } from '#model/path.ts';
@@ -27,14 +27,21 @@ type Rules = { readonly [R in keyof NodePolicy]-?: Rule<Required<NodePolicy>[R]>
 const lowestOpenPort = 1024;
 const pathKinds = ['read', 'write', 'device'];
 
+const pushed = ({ image = '' }: Run): string | undefined => (isImageId(image) ? 'a pushed image' : undefined);
+
+/** The rule by which a node takes no pushed images: they have neither a registry nor a signature. */
+export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by' | undefined {
+  return (['registries', 'signed_by'] as const).find((rule) => policy[rule] !== undefined);
+}
+
 const rules: Rules = {
   host_access: (ceiling, run) => beyondCeiling(ceiling, hostAccessOf(run)),
   strict: (isRequired, run) =>
     isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict ? 'a container without sandbox.strict' : undefined,
   registries: (allowed, run, { image_digest: digest }) =>
-    abilitiesOf(run).hasImage ? registriesOf(run.image, digest).find((host) => !allowed.includes(host)) : undefined,
+    abilitiesOf(run).hasImage ? (pushed(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host))) : undefined,
   // Only the agent can check signatures, once it has the image.
-  signed_by: () => undefined,
+  signed_by: (_keys, run) => pushed(run),
   // It decides the way of calls.
   local_calls: () => undefined,
   // These limit people, not instances.

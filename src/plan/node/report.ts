@@ -189,6 +189,8 @@ export interface NodeFacts {
   memoryBytes: number;
   /** Port of the agent's API; absent if it serves none. */
   apiPort?: number;
+  /** Ids of the images that people have pushed. */
+  images?: readonly string[];
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
   /** Absent if the address was not checked. */
@@ -312,6 +314,7 @@ export function nodeReport(
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),
     ...(trusted && { trusted_cas: trusted }),
+    ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
     ...(conditions.length > 0 && { conditions }),
   };
   return heartbeatDue || !sameJson(next, before) ? { ...next, last_heartbeat: since } : undefined;

@@ -37,6 +37,11 @@ export function referenceOf(image: string): ImageReference {
   return { name, path: isOfficial ? `library/${path}` : path, tag: hasTag ? tagged.slice(colon + 1) : 'latest', digest };
 }
 
+/** Whether this is the id of an image: no registry has it, and a person pushes it to nodes. */
+export function isImageId(image: string): boolean {
+  return /^sha256:[0-9a-f]{64}$/.test(image);
+}
+
 /** Whether an image has no fixed content: it is neither a digest nor the id of an image that a node has. */
 export function isTagged(image: string): boolean {
   return !image.includes('@') && !image.startsWith('sha256:');

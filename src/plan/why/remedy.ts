@@ -9,7 +9,7 @@ import { Placer } from '#plan/cluster/placement/placer.ts';
 import { hostPortsOf } from '#model/defaults.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { editCommand, uncordonCommand } from '#model/reasons/commands.ts';
+import { editCommand, pushCommand, uncordonCommand } from '#model/reasons/commands.ts';
 import { type Why } from './parts.ts';
 
 /** A search for a node. */
@@ -26,6 +26,7 @@ export function refusalsOf({ fleet, request }: Search): Map<string, PlacementFil
 /** Quick and cheap changes first; changes of where the service may run last. */
 const order: readonly PlacementFilter[] = [
   'active',
+  'image',
   'ports',
   'resources',
   'max_per_node',
@@ -73,6 +74,8 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
       return adviceOn('policy_refused', {}, { rule: refusalBy(nodes[0]?.node ?? {}, search.request)?.rule });
     case 'bound':
       return leave ?? adviceOn('bound');
+    case 'image':
+      return `send the image, from a machine whose Docker has it: ${pushCommand(search.request.run.image ?? '', id)}`;
     case 'roles':
       return `give a node the role: ${editCommand('node', id)}; or add a node that has it, or remove it from placement.roles`;
     case 'constraints':

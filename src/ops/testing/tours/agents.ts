@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { lineAt, MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
-import { collect } from '#ops/testing/context.ts';
+import { imagesOf, lineAt, MemoryAgents, putAlive, putWebOn } from '#ops/testing/agents.ts';
+import { collect, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
@@ -29,6 +29,11 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await collect(ops.listVolumes(context))).result[0]?.volume, 'old');
   assert.equal((await collect(ops.showVolume(context, { name: 'old' }))).result[0]?.size_bytes, 1);
   assert.deepEqual(await ops.deleteVolume(context, { name: 'old', force: true }), [{ volume: 'old', node_id: 'n1', action: 'deleted' }]);
+
+  const id = `sha256:${'1'.repeat(64)}`;
+  await putAlive(cluster, 'n1');
+  const pushed = await settle(cluster, collect(ops.pushImage({ ...context, findImage: imagesOf({ app: id }) }, { image: 'app' })));
+  assert.deepEqual(pushed.result, [{ image: id, node_id: 'n1', action: 'sent' }]);
 
   assert.equal((await collect(ops.listUsage(context, { subject: 'services' }))).result[0]?.cpu_millicores, 5);
   const watch = ops.watchUsage(context, { subject: 'instances' });

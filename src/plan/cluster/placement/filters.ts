@@ -4,11 +4,12 @@
 import { calledName } from '#model/address.ts';
 import { parseConstraint, satisfies } from '#model/constraints.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
-import type { DriverName, Node, Service } from '#model/generated.ts';
+import type { DriverName, Node, Run, Service } from '#model/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { isPlaceable, type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/access/node-policy.ts';
+import { isImageId } from '#plan/shared/image.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts, portKeyOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
@@ -96,6 +97,13 @@ export const filters = {
     },
     relax: (search) => changePlacement(search, { constraints: [] }),
   },
+  image: {
+    scope: 'instance',
+    fits: ({ node }, { run }) => !lacksImage(node, run),
+    lack: () => 'have its image',
+    explain: ({ view }) => reasonOf('image_elsewhere', { node: view.id }),
+    relax: (search) => changeNodes(search, ({ node }) => ({ node: { ...node, images: [search.request.run.image ?? ''] } })),
+  },
   ports: {
     scope: 'instance',
     fits: (use, request) => !missingPort(use, request) && use.ports.hasFree(use.range, portsNeeded(use, request)),
@@ -180,6 +188,11 @@ function seenBy({ isGlobal }: PlacementRequest, view: NodeView): NodeView {
 /** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
 export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {
   return drivers !== undefined && !drivers.includes(driver);
+}
+
+/** Whether an instance needs a pushed image that the node does not report. */
+export function lacksImage({ images }: Pick<Node, 'images'>, { image = '' }: Run): boolean {
+  return isImageId(image) && !images?.includes(image);
 }
 
 /** Why the node's own policy refuses an instance. Without a report, the node passes. */

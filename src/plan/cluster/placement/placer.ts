@@ -183,6 +183,7 @@ export class Placer {
       hostPortsOf(request),
       machinePortsOf(request.run),
       request.run.network,
+      request.run.image,
       meshMode,
       ownPorts,
       upstreams,

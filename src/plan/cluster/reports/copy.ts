@@ -24,10 +24,11 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
 
 /** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
 export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean): Node {
-  const { api_port, capacity, conditions = [], drivers, hostname, ingress_revision, machine_id, policy, trusted_cas } = report;
+  const { api_port, capacity, conditions = [], drivers, hostname, images, ingress_revision, machine_id, policy, trusted_cas } = report;
   const {
     api_port: _port,
     drivers: _drivers,
+    images: _images,
     policy: _policy,
     ingress_revision: _revision,
     trusted_cas: _cas,
@@ -46,6 +47,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(machine_id !== undefined && { machine_id }),
     ...rest,
     ...(drivers && { drivers }),
+    ...(images && { images }),
     ...(policy && { policy }),
     ...(api_port !== undefined && { api_port }),
     ...(ingress_revision !== undefined && { ingress_revision }),

@@ -96,3 +96,12 @@ test('the node removes an unused image by its names, unless an instance is start
   assert.deepEqual(removals({ trustLevel: 'frozen' }), []);
   assert.equal(removals({ busy: new Set(['caddy']) }).length, 1);
 });
+
+test('a pushed image goes like a pulled one, and sooner if they are many; never while it is needed or new', () => {
+  const pushed = (id: string): StoredImage => stored(id, { names: [`pushed:${id}`], isPushed: true });
+  const facts = { stored: ['new', 'recent', 'old', 'needed'].map(pushed), needed: new Set(['needed']) };
+  const times = [pulled('new', 0.9, []), pulled('recent', 2, []), pulled('old', 168, []), pulled('needed', 900, [])];
+  assert.deepEqual(removed({ ...facts, pulled: times }), ['old']);
+  const many = Array.from({ length: 128 }, (_, at) => pushed(`other-${at}`));
+  assert.deepEqual(removed({ ...facts, stored: [...facts.stored, ...many], pulled: times }), ['old', 'recent']);
+});

@@ -1,12 +1,13 @@
 // Decides which images a node removes. Pure.
-// Guarantees: only images that this agent has pulled, and that it can pull again. An image that another program has used or tagged is not
-// removed any more, whatever happens to it later. The same image is never removed while this node needs it.
+// Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image that another program
+// has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image is removed while this node needs it.
 import type { Assignment } from '#model/generated.ts';
 import { timestamp } from '#model/time.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/node/snapshot.ts';
 import { fullReference, referenceOf } from '#plan/shared/image.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
+import { mostPushedImages } from './pushes.ts';
 import type { PulledImage, StoredImage, UnusedImage } from './view.ts';
 
 /** When a node removes images, from the agent's configuration. */
@@ -26,7 +27,7 @@ export function stillPulled(pulled: readonly PulledImage[], stored: readonly Sto
   const byId = new Map(stored.map((image) => [image.id, image]));
   return pulled.flatMap((image) => {
     const found = byId.get(image.id);
-    if (!found || found.usedBy === 'others' || !isOwn(found, image)) return [];
+    if (!found || found.usedBy === 'others' || !(found.isPushed || isOwn(found, image))) return [];
     // A time in the future comes from a wrong clock.
     return [{ ...image, usedAtMs: found.usedBy === 'cluster' ? nowMs : Math.min(image.usedAtMs, nowMs) }];
   });
@@ -59,7 +60,10 @@ export interface ImageFacts {
 /** The images to remove, those with the oldest use first. */
 export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
   const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
-  const keepMs = hourMs * (isFull ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
+  // Frequent builds must not use up the room for pushes.
+  const isCrowded = stored.filter(({ isPushed }) => isPushed).length > mostPushedImages / 2;
+  const keepMs = ({ isPushed }: StoredImage): number =>
+    hourMs * (isFull || (isPushed && isCrowded) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
   const usedAtMs = new Map(stillPulled(pulled, stored, nowMs).map((image) => [image.id, image.usedAtMs]));
   return stored
     .flatMap((image) => {
@@ -68,7 +72,7 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     })
     .filter(
       (image) =>
-        image.usedBy === 'none' && nowMs - image.usedAtMs >= keepMs && ![image.id, ...image.names].some((name) => needed.has(name)),
+        image.usedBy === 'none' && nowMs - image.usedAtMs >= keepMs(image) && ![image.id, ...image.names].some((name) => needed.has(name)),
     )
     .sort((a, b) => a.usedAtMs - b.usedAtMs || (a.id < b.id ? -1 : 1));
 }

@@ -6,11 +6,13 @@ export interface StoredImage {
   /** Its tags, and its digests in repositories. */
   names: readonly string[];
   sizeBytes: number;
+  /** A person has pushed it to this node. `names` then has only the agent's own tag. */
+  isPushed?: true;
   /** What needs it now, running or not: containers of this cluster only, or also others, or images that are built on it. */
   usedBy: 'none' | 'cluster' | 'others';
 }
 
-/** An image that this agent has pulled, as it remembers it. */
+/** An image that this agent has pulled or was sent, as it remembers it. */
 export interface PulledImage {
   id: string;
   /** What it was pulled as. */

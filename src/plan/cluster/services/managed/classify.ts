@@ -7,7 +7,7 @@ import { explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { delaysStarts, isInDoubt } from '#plan/cluster/nodes/node-health.ts';
-import { allows, lacksDriver, refusalBy } from '#plan/cluster/placement/filters.ts';
+import { allows, lacksDriver, lacksImage, refusalBy } from '#plan/cluster/placement/filters.ts';
 import { portPairsOf } from '#plan/cluster/placement/ports.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
@@ -107,6 +107,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const driver = assignedDriver(view);
   if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
+  if (view.record.reason_code === 'image_missing' && lacksImage(node, view.assignment?.record.run ?? {}))
+    return leaves(managed, view, 'unstartable', `node ${id} no longer has its image`);
   const refusal = refusedRun(view, node);
   if (refusal) return leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
   // An instance that was written by hand may run on any node.

@@ -6,6 +6,7 @@ import { timestamp } from '#model/time.ts';
 import { planAction, type PlanContext } from '#plan/cluster/context.ts';
 import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
+import { lacksImage } from '#plan/cluster/placement/filters.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
@@ -99,6 +100,16 @@ export function waitsForData(pass: Pass, slot: number): boolean {
   // On the node of the instance that ends, its room becomes free.
   const isThere = managed.parts.instances.some(({ gone, node, record }) => record.slot === slot && !gone && node.id === tie?.node);
   return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
+}
+
+/** Whether the node of a slot lacks the pushed image of its next instance, and no other node can take that; if so, records the reason. */
+export function waitsForImage(pass: Pass, slot: number): boolean {
+  const { managed } = pass;
+  const { run } = managed.decision.target.spec;
+  const isLacking = ({ node, record }: InstanceView): boolean => record.slot === slot && lacksImage(node.entry?.record ?? {}, run);
+  if (!managed.parts.instances.some(isLacking)) return false;
+  const tie = tieOf(homeFor(managed, slot), undefined);
+  return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
 }
 
 /** Whether the record of the revision is unreadable, or the node with the data is unknown. */

@@ -1,0 +1,103 @@
+// The images that people have sent to this node.
+// Guarantees: each push is in the audit before its first byte is read. The engine is the only record of them, so an image that another
+// program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
+import type { PushRequest } from '#api/image-protocol.ts';
+import type { PushReport } from '#api/protocol.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { sameJson } from '#model/json.ts';
+import { mostPushedImages, pushProblem, sumOf } from '#plan/node/images/pushes.ts';
+import type { DiskSpace } from '#plan/usage/usage.ts';
+import type { Clock, Log } from '#platform/ports.ts';
+import type { PushStore } from '#agent/drivers/driver.ts';
+import type { Part } from '#agent/part.ts';
+import { archiveOf } from './archive.ts';
+
+export interface PushedImagesOptions {
+  clock: Clock;
+  log: Log;
+  /** Undefined if no enabled driver has images. */
+  store: PushStore | undefined;
+  disk: () => Promise<DiskSpace | undefined>;
+  /** Writes to the audit, or throws. */
+  report: (report: PushReport) => Promise<void>;
+}
+
+interface Follower {
+  cleaner: { knows(id: string): boolean; notePulled(name: string, id: string): Promise<void> };
+  onChange: () => void;
+}
+
+const listEveryMs = 20_000;
+
+export class PushedImages {
+  readonly #options: PushedImagesOptions;
+  readonly #arriving = new Set<PushRequest>();
+  /** Set once the cleaner has loaded its state. */
+  #follower: Follower | undefined;
+  #ids: readonly string[] | undefined;
+  #listings = 0;
+
+  constructor(options: PushedImagesOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined until the engine has answered. */
+  ids(): readonly string[] | undefined {
+    return this.#ids;
+  }
+
+  /** The part of the agent that keeps `ids` current. It must start after the cleaner. */
+  part(follower: Follower): Part {
+    const { clock, log } = this.#options;
+    let listedAtMs = Number.NEGATIVE_INFINITY;
+    return {
+      start: () => void (this.#follower = follower),
+      follow: () => {
+        if (clock.monotonic() - listedAtMs < listEveryMs) return;
+        listedAtMs = clock.monotonic();
+        this.#list().catch((thrown: unknown) => log.debug({ err: asPhotonError(thrown) }, 'could not list the pushed images'));
+      },
+    };
+  }
+
+  /** Whether the node has the image. It then counts as just pushed, because a service is about to name it. */
+  async keep(id: string): Promise<boolean> {
+    if (!(await this.#list()).includes(id)) return false;
+    await this.#follower?.cleaner.notePulled(id, id);
+    return true;
+  }
+
+  /** Calls `open` for the bytes only if the node takes the image. Throws as `pushProblem` and `archiveOf`, and engine_*. */
+  async receive(user: string, request: PushRequest, open: () => Promise<AsyncIterator<Buffer>>): Promise<void> {
+    const { disk, log, report, store } = this.#options;
+    const { id, name, sizes } = request;
+    if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
+    const facts = { sizes, present: (await this.#list()).length, disk: await disk() };
+    const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((one) => sumOf(one.sizes)) });
+    if (problem) throw problem;
+    this.#arriving.add(request);
+    try {
+      await report({ user, image: id, name });
+      const sent = await open();
+      await store.load(id, (tag) => archiveOf(request, tag, sent));
+      if (!(await this.keep(id))) throw new PhotonError('engine_failed', 'the engine has not kept the image');
+      log.info({ user, image: id, name }, 'loaded a pushed image');
+    } finally {
+      this.#arriving.delete(request);
+    }
+  }
+
+  async #list(): Promise<string[]> {
+    const listing = ++this.#listings;
+    const ids = (await this.#options.store?.listPushed()) ?? [];
+    const { cleaner, onChange } = this.#follower ?? {};
+    const reported = ids.toSorted().slice(0, mostPushedImages);
+    // The answer to a later question may have come first.
+    if (listing === this.#listings && !sameJson(reported, this.#ids)) {
+      this.#ids = reported;
+      onChange?.();
+    }
+    for (const id of ids) if (cleaner?.knows(id) === false) await cleaner.notePulled(id, id);
+    return ids;
+  }
+}

@@ -1,0 +1,56 @@
+// How a person sends an image to an agent. Both sides import this.
+//   GET /v1/images/{id} → 200 if the node has the image, and then it counts as just pushed; otherwise 404
+//   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its uncompressed layers,
+//     with these sizes. The agent sends one PushAnswer, at once if a part is wrong.
+// There are no file names and no tags: the agent writes the archive for its engine itself. 409: the node has no room.
+import { imageReference } from '#model/validation/startable.ts';
+import { isImageId } from '#plan/shared/image.ts';
+
+/** An image on the person's machine. */
+export interface LocalImage {
+  /** `sha256:` and the digest of its configuration. */
+  id: string;
+  /** For people and the audit only. */
+  name: string;
+  /** Throws if the image can't be read. May take long the first time. */
+  open(): Promise<ImageContent>;
+}
+
+/** The configuration of an image, and then its layers. */
+export interface ImageContent {
+  sizes: readonly number[];
+  /** All parts, one after another. */
+  read(): AsyncIterable<Uint8Array>;
+}
+
+/** What a client announces. */
+export interface PushRequest {
+  id: string;
+  name: string;
+  sizes: readonly number[];
+}
+
+/** Without a problem, the node has the image. */
+export interface PushAnswer {
+  problem?: string;
+}
+
+/** The path that asks whether a node has an image. */
+export function imagePath(id: string): string {
+  return `/v1/images/${id}`;
+}
+
+export function pushPath({ id, name, sizes }: PushRequest): string {
+  return `${imagePath(id)}?name=${encodeURIComponent(name)}&sizes=${sizes.join(',')}`;
+}
+
+/** Undefined if the request is for something else, or invalid. */
+export function parseImagePath(url: string): { id: string } | PushRequest | undefined {
+  const [, id = '', search] = /^\/v1\/images\/([^?]+)(?:\?(.+))?$/.exec(url) ?? [];
+  if (!isImageId(id)) return undefined;
+  if (search === undefined) return { id };
+  const given = new URLSearchParams(search);
+  const [name, sizes] = [given.get('name') ?? '', given.get('sizes') ?? ''];
+  if (name.length > 256 || !imageReference.test(name) || !/^\d{1,15}(,\d{1,15})*$/.test(sizes)) return undefined;
+  return { id, name, sizes: sizes.split(',').map(Number) };
+}

@@ -1,0 +1,56 @@
+// Pins the services of a stack to images that were built for it, and decides which nodes get an image. Pure.
+import { driverOfRun } from '#model/drivers.ts';
+import type { Grant, Node, Service } from '#model/generated.ts';
+import { workloadOfService } from '#plan/access/grants.ts';
+import { reservedBy } from '#plan/access/reserved.ts';
+import { allows, lacksDriver, refusalBy } from '#plan/cluster/placement/filters.ts';
+import { fullReference, isImageId } from '#plan/shared/image.ts';
+
+/** In the metadata of a service that runs an image by its id: the name under which it was built. */
+const builtAs = 'photoncloud.built_as';
+
+/** The name of a service's image, for people. */
+export function imageNameOf({ metadata, run }: Pick<Service, 'metadata' | 'run'>): string | undefined {
+  return (isImageId(run?.image ?? '') ? metadata?.[builtAs] : undefined) ?? run?.image;
+}
+
+/** The ids of the images that were last built for these services, by name. Without another build they stay, as with Docker Compose. */
+export function builtImagesOf(services: readonly Service[]): Map<string, string> {
+  return new Map(
+    services.flatMap(({ metadata, run }) => {
+      const [name, id = ''] = [metadata?.[builtAs], run?.image];
+      return name !== undefined && isImageId(id) ? [[name, id] as const] : [];
+    }),
+  );
+}
+
+/** The service with the id of its image, if that is among `built`: also if another service builds it. */
+export function withBuiltImage(service: Service, built: ReadonlyMap<string, string>): Service {
+  const { metadata, run } = service;
+  const [name, image] = [...built].find(([one]) => run?.image !== undefined && fullReference(one) === fullReference(run.image)) ?? [];
+  if (name === undefined || image === undefined) return service;
+  return { ...service, metadata: { ...metadata, [builtAs]: name }, run: { ...run, image } };
+}
+
+/** A service before and after a deployment, with its grant. */
+export interface GrantedChange {
+  before: { service: Service | undefined; grant: Grant | undefined };
+  after: { service: Service; grant: Grant };
+}
+
+/**
+ * Whether a grant would cover an image that only the stored records name: a deployer may have written its id there. `built`: the ids of
+ * the operator's own builds.
+ */
+export function grantsUnseenImage({ after, before: { grant, service: stored } }: GrantedChange, built: readonly string[]): boolean {
+  const [id] = builtImagesOf([after.service]).values();
+  if (id === undefined || built.includes(id) || after.grant.later_revisions) return false;
+  if (stored?.run?.image !== id || grant?.spec_sha256 === undefined) return true;
+  return grant.spec_sha256 !== workloadOfService(stored, reservedBy([grant])).spec;
+}
+
+/** Whether a node may run a service at some time, if it has the image: also if it is cordoned or full now. */
+export function mayRun(node: Node, service: Service): boolean {
+  const { placement = {}, run } = service;
+  return run !== undefined && allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !refusalBy(node, service);
+}

@@ -43,6 +43,7 @@ import { runsAlready } from './join/already-running.ts';
 import { createSidecarAdmin } from './sidecar/sidecar.ts';
 import { findSidecarUser } from './sidecar/user.ts';
 import { openOwnStore } from './store.ts';
+import { Archives } from './state/archives.ts';
 import { DirectorySizes } from './usage/directory-sizes.ts';
 import { createMeasure, engineDiskOf } from './usage/measure.ts';
 import { UsageMeter } from './usage/meter.ts';
@@ -143,7 +144,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sizes: new DirectorySizes(systemClock),
     report,
   });
-  const functions = { logs, usage, volumes, images: pushed, debug: openDebug(parts) };
+  const functions = { archives: new Archives(pathsOf(config.data_dir).archives), logs, usage, volumes, images: pushed, debug: openDebug(parts) };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules });

@@ -120,6 +120,7 @@ before(async () => {
     gone: () => Promise.resolve([]),
   };
   const volumes = {
+    ...noFunctions.volumes,
     list: () => Promise.resolve([{ source: 'data', is_own: true, size_bytes: 5 }]),
     remove: (user: string, name: string) => {
       if (name === 'used') return Promise.reject(new PhotonError('conflict', 'a container uses the volume used'));

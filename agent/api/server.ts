@@ -8,7 +8,7 @@ import { systemRandom } from '#platform/random.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { ClientCertificate } from '#model/generated.ts';
-import { ownPrograms, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
+import { ownPrograms, parseArchivePath, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
 import { parseImagePath } from '#api/image-protocol.ts';
 import type { Credentials } from '#api/signer-client.ts';
@@ -16,13 +16,14 @@ import { parseTunnelPath } from '#api/tunnel-protocol.ts';
 import { ClientGate, refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/access/api-access.ts';
 import { answerImages, type ImageSource } from './images.ts';
+import { answerArchive, type ArchiveSink } from './archives.ts';
 import { type LogSource, sendLogs } from './logs.ts';
 import { Tunnels } from './tunnels.ts';
 import { answerUsage, type UsageSource } from './usage.ts';
 import { answerVolumes, type VolumeSource } from './volumes.ts';
 import type { PassResult } from '#agent/part.ts';
 
-export interface AgentApiOptions extends ImageSource, UsageSource, VolumeSource {
+export interface AgentApiOptions extends ArchiveSink, ImageSource, UsageSource, VolumeSource {
   store: Store;
   clock: Clock;
   log: Log;
@@ -74,6 +75,8 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
         listener.know(request.socket, client.fingerprint_sha256);
         const { method, url = '' } = request;
         if (method === 'GET' && url === usagePath) return answerUsage(options, client, response);
+        const archive = parseArchivePath(url);
+        if (archive) return answerArchive(options, client, archive, request, response);
         const volumes = parseVolumesPath(url);
         if (volumes) return answerVolumes(options, client, volumes.name, request, response);
         const image = method === 'GET' ? parseImagePath(url) : undefined;

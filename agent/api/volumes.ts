@@ -6,7 +6,7 @@ import { functionRefusal } from '#plan/access/api-access.ts';
 import type { NodeVolumes } from '#agent/usage/volumes.ts';
 
 export interface VolumeSource {
-  volumes: Pick<NodeVolumes, 'list' | 'remove'>;
+  volumes: Pick<NodeVolumes, 'has' | 'list' | 'remove'>;
   policy: () => NodePolicy;
 }
 

@@ -2,27 +2,16 @@
 // Guarantees: all agents on a machine get the same facts. Without /etc/machine-id, the machine id is derived from the boot id and changes
 // with each boot.
 import { createSocket } from 'node:dgram';
-import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { availableParallelism, hostname, totalmem } from 'node:os';
+import { readBootId, readMachineId } from '#platform/system/machine-id.ts';
 import type { MachineAddresses, MachineFacts } from '#agent/interfaces.ts';
 import { isLoopback } from '#model/address.ts';
 
-async function firstLine(path: string): Promise<string | undefined> {
-  try {
-    const [line = ''] = (await readFile(path, 'utf8')).split('\n');
-    return line.trim() || undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 export async function machineFacts(): Promise<MachineFacts> {
-  const bootId = (await firstLine('/proc/sys/kernel/random/boot_id')) ?? 'unknown';
-  const machineId = (await firstLine('/etc/machine-id')) ?? (await firstLine('/var/lib/dbus/machine-id')) ?? `boot-${bootId}`;
   return {
-    machineId: machineId.slice(0, 64),
-    bootId,
+    machineId: await readMachineId(),
+    bootId: await readBootId(),
     hostname: hostname().toLowerCase(),
     cpuMillicores: availableParallelism() * 1000,
     memoryBytes: totalmem(),

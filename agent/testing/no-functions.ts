@@ -8,6 +8,7 @@ export const noFunctions = {
   logs: { read: () => Promise.resolve(undefined), gone: () => Promise.resolve([]) },
   usage: { load: refuse },
   images: { keep: refuse, receive: refuse },
-  volumes: { list: refuse, remove: refuse },
+  volumes: { has: refuse, list: refuse, remove: refuse },
+  archives: { add: refuse, find: refuse },
   debug: new DebugSessions({ log: silentLog, policy: () => ({}), find: () => Promise.resolve(undefined), report: refuse }),
 };

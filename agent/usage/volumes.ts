@@ -57,6 +57,10 @@ export class NodeVolumes implements Part {
     });
   }
 
+  async has(name: string): Promise<boolean> {
+    return ((await this.#options.named?.list(new Set([name]))) ?? []).some((volume) => volume.name === name);
+  }
+
   /** As `VolumeStore.remove`. */
   async remove(user: string, name: string): Promise<boolean> {
     const { named, report } = this.#options;

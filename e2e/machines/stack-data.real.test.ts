@@ -70,3 +70,31 @@ test('a user that is not root reads a secret, and its own file with mode 0600', 
   await deploy(admin, 'user', '/srv/user', keys, { secrets: { password: { file: './password' } } });
   assert.equal(await inside('user', 'cat /run/secrets/password /key; stat -c "%a %u" /key'), 'secret\nkey\n600 1000\n');
 });
+
+test("an operator's relative paths are beside the compose file, and a deployment from another directory finds them", async () => {
+  const { admin, first } = cluster;
+  await first.write('/srv/beside/app.db', 'first\n');
+  const keys = { volumes: ['./data:/data', './app.db:/app.db'] };
+  await deploy(admin, 'beside', '/srv/beside', keys);
+  await inside('beside', 'echo row >/data/table; echo second >>/app.db');
+  assert.equal(await first.must('cat /srv/beside/data/table /srv/beside/app.db'), 'row\nfirst\nsecond\n');
+  await admin.ctl(['stack', 'delete', 'beside', '--force', '--wait']);
+  await deploy(admin, 'beside', '/srv/copy', keys);
+  assert.equal(await inside('beside', 'cat /data/table /app.db'), 'row\nfirst\nsecond\n');
+});
+
+test("a deployer's directories are sent: a writable one once, a read-only one with each change", async () => {
+  const { first } = cluster;
+  const deployer = await cluster.addPerson('deployer');
+  await first.must(`mkdir -p /srv/sent/data /srv/sent/www; cd /srv/sent; echo 1 | tee data/seed >www/page; ln -s ./seed data/link
+    head -c 30000000 /dev/urandom >data/large; chown -R 1234:1235 data`);
+  const keys = { volumes: ['./data:/data', './www:/www:ro', './new:/new'] };
+  await deploy(deployer, 'sent', '/srv/sent', keys);
+  const [sum] = (await first.must('md5sum /srv/sent/data/large')).split(' ');
+  const seen = await inside('sent', 'ls /www; stat -c %u:%g /data; readlink /data/link; md5sum /data/large; echo app >>/data/seed');
+  assert.equal(seen, `page\n1234:1235\n./seed\n${sum}  /data/large\n`);
+  await first.must('cd /srv/sent; echo 2 | tee data/seed >www/page');
+  assert.match(await deploy(deployer, 'sent', '/srv/sent', keys), /\.\/data is the volume .* local changes were not sent/);
+  assert.equal(await inside('sent', 'cat /www/page /data/seed'), '2\n1\napp\n');
+  assert.equal(await first.must('docker ps --all --quiet --filter name=photoncloud-fill; ls /var/lib/photoncloud/archives'), '');
+});

@@ -156,7 +156,7 @@ async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
 }
 
 /** Empty lines and other texts are left out. */
-function fieldsOf(line: string): Fields[] {
+export function fieldsOf(line: string): Fields[] {
   try {
     const value: unknown = JSON.parse(line);
     return typeof value === 'object' && value !== null ? [value as Fields] : [];

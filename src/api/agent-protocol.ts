@@ -5,6 +5,7 @@
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/usage/usage.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
+//   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
@@ -64,6 +65,30 @@ export function volumePath(name: string): string {
 export function parseVolumesPath(url: string): { name?: string } | undefined {
   const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}))?$/.exec(url) ?? [];
   return found === undefined ? undefined : { ...(name !== undefined && { name }) };
+}
+
+/** A tar file with the files of a new volume, all below `archiveRoot`. */
+export interface VolumeArchive {
+  volume: string;
+  sha256: string;
+  bytes: number;
+}
+
+export const archiveRoot = 'data';
+export const largestArchive = 2 ** 30;
+
+/** `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. */
+export type ArchiveAnswer = { state: 'send' | 'done' } | { state: 'failed'; message: string };
+
+export function archivePath({ bytes, sha256, volume }: VolumeArchive): string {
+  return `${volumePath(volume)}/${sha256}?bytes=${bytes}`;
+}
+
+/** Undefined if the request is for something else, or the archive is too large. */
+export function parseArchivePath(url: string): VolumeArchive | undefined {
+  const [, path = '', sha256 = '', bytes] = /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})$/.exec(url) ?? [];
+  const volume = parseVolumesPath(path)?.name;
+  return volume !== undefined && Number(bytes) <= largestArchive ? { volume, sha256, bytes: Number(bytes) } : undefined;
 }
 
 /** The path and query for the output of one instance. Only the query is escaped. */

@@ -12,7 +12,9 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from './agent-client.ts';
 import {
+  archivePath,
   type GoneInstance,
+  type VolumeArchive,
   gonePath,
   type LogItem,
   type LogQuery,
@@ -22,6 +24,7 @@ import {
   volumePath,
   volumesPath,
 } from './agent-protocol.ts';
+import { sendArchive } from './archive-client.ts';
 import { findAgent } from './clients/find-agent.ts';
 import { type ClientIdentity, type ClientOptions, registerClient } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
@@ -103,6 +106,10 @@ export class ClusterAgents {
 
   async pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void> {
     await sendImage(await this.#channel(nodeId, pushPath(image), signal), image, onSent);
+  }
+
+  async sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), read);
   }
 
   async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {

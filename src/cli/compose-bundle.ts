@@ -7,9 +7,10 @@ import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/errors.ts';
-import { exchange } from '#platform/net/http-request.ts';
+import { readMachineId } from '#platform/system/machine-id.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { volumesIn } from '#registry/protocol.ts';
+import { askLocalDocker } from './local-directories.ts';
 import type { Environment } from './options.ts';
 
 /** The options that name compose files, as Docker Compose has them. */
@@ -29,8 +30,8 @@ export function readLocal(path: string): FoundFile | undefined {
   if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
   const text = found.size <= largestFile ? readText(path) : undefined;
   const { gid, mode, uid } = found;
-  const restricted = (mode & 0o004) === 0 && { restricted: { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` } };
-  return { kind: 'file', isExecutable: (mode & 0o111) !== 0, ...restricted, ...(text !== undefined && { text }) };
+  const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
+  return { kind: 'file', ...permissions, ...(text !== undefined && { text }) };
 }
 
 /** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
@@ -59,17 +60,6 @@ function usualFiles(named: string | undefined): string[] {
   return [name, ...overrides.filter((one) => readLocal(one)).slice(0, 1)];
 }
 
-/** Undefined if this machine's Docker does not have the image, or does not answer. */
-async function localConfiguration(
-  image: string,
-  { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
-): Promise<string | undefined> {
-  if (!host.startsWith('unix://')) return undefined;
-  const request = { socketPath: host.slice('unix://'.length), path: `/images/${image}/json`, headers: { host: 'docker' } };
-  const answer = await exchange(request, { timeoutMs: 5000, largestAnswer: 4_000_000 }).catch(() => undefined);
-  return answer?.status === 200 ? answer.text : undefined;
-}
-
 /**
  * Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems.
  * `build` builds an image, and returns its id.
@@ -88,10 +78,10 @@ export async function collectBundle(
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {
-      const text = (await localConfiguration(image, env)) ?? registries.configurationOf(image);
+      const text = (await askLocalDocker(`/images/${image}/json`, env)) ?? registries.configurationOf(image);
       return [image, await Promise.resolve(text).catch(({ message }: Error) => ({ error: message }))] as const;
     }),
   );
   const declared = answers.map(([image, text]) => [image, typeof text === 'string' ? volumesIn(text) : text] as const);
-  return { ...bundle, image_volumes: Object.fromEntries(declared) };
+  return { ...bundle, machine_id: await readMachineId(), image_volumes: Object.fromEntries(declared) };
 }

@@ -26,7 +26,7 @@ function pack(): ReturnType<typeof packBundle> {
   const variables = new Map(Object.entries({ TAG: '2', TOWN: 'Bonn', USER: 'anna', AWS_SECRET_ACCESS_KEY: 'secret of the operator' }));
   const read = (path: string) => {
     const text = disk[path];
-    return text === undefined ? undefined : { kind: 'file' as const, text, isExecutable: path.endsWith('.sh') };
+    return text === undefined ? undefined : { kind: 'file' as const, text, mode: path.endsWith('.sh') ? '0755' : '0644' };
   };
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [] };
   return packBundle(request, { home: '/home/anna', variables, read }, 'shop');
@@ -54,7 +54,7 @@ test('a bundle that went through JSON is converted without a disk', () => {
     image: 'web:2',
     restart_policy: 'on-failure',
     env: { BY: 'anna', TOWN: 'Bonn' },
-    files: [{ path: '/run.sh', content: '#!/bin/sh', mode: '0555' }],
+    files: [{ path: '/run.sh', content: '#!/bin/sh', mode: '0755' }],
     volumes: [{ source: '/srv/private.key', target: '/key', read_only: true, must_exist: true }],
   });
 });

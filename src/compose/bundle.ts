@@ -26,7 +26,9 @@ export interface ComposeBundle {
   /** They have precedence over env files. */
   variables: Record<string, string>;
   /** By absolute path. A path without an entry does not exist. */
-  files: Record<string, Pick<FoundFile, 'kind' | 'text' | 'restricted'> & { executable?: boolean }>;
+  files: Record<string, FoundFile>;
+  /** Of the machine with the files. If it is a node, relative paths can stay where they are. */
+  machine_id?: string;
   /** The paths that images declare as volumes, or why they could not be read. */
   image_volumes?: Record<string, string[] | { error: string }>;
   /** Ids of the images that were just built for the files, by name. `deployStack` sends them to the nodes. */
@@ -68,12 +70,8 @@ export function packBundle(
   const read = (path: string): FoundFile | undefined => {
     const found = machine.read(path);
     if (!found) return undefined;
-    const { isExecutable, restricted, text } = found;
-    const packed = (bundle.files[path] ??= {
-      kind: found.kind,
-      ...(isExecutable && { executable: true }),
-      ...(restricted && { restricted }),
-    });
+    const { text, ...facts } = found;
+    const packed: FoundFile = (bundle.files[path] ??= facts);
     // Of a mount that stays on the node, the conversion reads only whether it exists.
     return text === undefined ? found : Object.defineProperty({ ...found }, 'text', { get: () => (packed.text = text) });
   };
@@ -104,17 +102,13 @@ export function inputOf({ directory, env_files: envFiles, files, home, names, pr
     if (home !== undefined) return home;
     throw new PhotonError('invalid_argument', 'a path starts with ~, but the bundle has no home');
   };
-  const read = (path: string): FoundFile | undefined => {
-    const found = files[path];
-    return found && { ...found, isExecutable: found.executable === true };
-  };
   return {
     names,
     from: directory,
     envFiles,
     profiles,
     variables: new Map(Object.entries(variables)),
-    files: { read, resolve: (from, path) => resolvePath(from, path, homeOf) },
+    files: { read: (path) => files[path], resolve: (from, path) => resolvePath(from, path, homeOf) },
   };
 }
 
@@ -135,7 +129,8 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   env_files: [isTexts, 'a list of names'],
   profiles: [isTexts, 'a list of names'],
   variables: [isMapOf(isText), 'texts by name'],
-  files: [isMapOf(isFile), '{kind, text, executable} by path, each with at most 256 KiB'],
+  files: [isMapOf(isFile), '{kind, text, mode, owner} by path, each with at most 256 KiB'],
+  machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
   image_volumes: [
     (value = {}) => isMapOf((one) => isTexts(one) || (isObject(one) && isText(one['error'])))(value),

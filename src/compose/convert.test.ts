@@ -19,7 +19,7 @@ function convert(files: Readonly<Record<string, string>>, options: Partial<Compo
       ? undefined
       : text === '/'
         ? { kind: 'directory' }
-        : { kind: 'file', text, isExecutable: text.startsWith('#!') };
+        : { kind: 'file', text, ...(text.startsWith('#!') && { mode: '0755' }) };
   };
   const converted = convertCompose({
     names: ['compose.yaml'],
@@ -90,6 +90,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['network_mode: host\nports: ["80:80", "53:53/udp"]', { network: 'host' }],
   ['volumes: ["/var/run/docker.sock:/s"]', { volumes: [{ source: '/var/run/docker.sock', target: '/s' }] }],
   ['volumes: ["/etc/localtime:/t:ro"]', { volumes: [{ source: '/etc/localtime', target: '/t', read_only: true }] }],
+  ['volumes: ["./app.conf:/s"]', { volumes: [{ source: '/app/app.conf', target: '/s', must_exist: true }] }],
   ['gpus: all', { gpus: ['all'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], count: 2 }] } } }', { gpus: ['0', '1'] }],
   ['deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: ["3"] }] } } }', { gpus: ['3'] }],
@@ -110,7 +111,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     {
       files: [
         { path: '/a', content: 'x=1' },
-        { path: '/b', content: '#!/bin/sh', mode: '0555' },
+        { path: '/b', content: '#!/bin/sh', mode: '0755' },
       ],
     },
   ],
@@ -264,7 +265,6 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['ulimits: { rtprio: 5 }', /run.ulimits\[0\].name is refused: it must be one of/],
   ['cap_drop: [CHOWNN]', /cap_drop\[0\] is refused/],
   ['volumes: ["/etc/localtime:/etc/localtime"]', /it becomes read-only, so that it needs no grant/],
-  ['volumes: ["./app.conf:/s"]', /can only read it/],
   ['volumes_from: ["container:x"]', /volumes_from is refused: container:x is not a service/],
   ['volumes_from: [web]', /volumes_from is refused: web takes its volumes from this service/],
   ['volumes: ["nothing:/cache"]', /the volume nothing is refused/],

@@ -4,6 +4,7 @@ import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { dataVolumes } from '#model/defaults.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
+import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import { allowing, isCalled } from '#plan/stacks/policies.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkModel } from './check.ts';
@@ -13,7 +14,7 @@ import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { withImpliedVolumes } from './implied-volumes.ts';
-import { boundDirectoryOf } from './mounts.ts';
+import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
 import { networkFieldsOf } from './networks.ts';
@@ -32,6 +33,8 @@ export interface ComposeInput {
   variables: Variables;
   profiles: readonly string[];
   files: Files;
+  /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
+  places?: ReadonlyMap<string, Place>;
   /** Paths that images declare as volumes, by image. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** Names of the images that were built. */
@@ -50,6 +53,7 @@ export interface Conversion {
   findings: Finding[];
   /** In the order in which they must run. */
   builds: ImageBuild[];
+  relative: RelativePath[];
 }
 
 interface Draft {
@@ -76,10 +80,11 @@ export function convertCompose(input: ComposeInput): Conversion {
   });
   const findings = sortFindings(found);
   const isRefused = findings.some(({ effect }) => effect === 'refused');
+  const relative = [...(project?.relative.values() ?? [])];
   const inactive = project?.inactive ?? [];
-  if (isRefused) return { services: [], policies: [], builds: [], inactive, findings };
+  if (isRefused) return { services: [], policies: [], builds: [], inactive, relative, findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { services, policies, builds, inactive, findings };
+  return { services, policies, builds, inactive, relative, findings };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {
@@ -111,6 +116,9 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
     variables,
     files,
     built: input.built ?? new Set(),
+    directory,
+    relative: new Map(),
+    places: input.places,
     names: namesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
     jobs: new Set(jobs.map(([job]) => job)),
@@ -161,7 +169,7 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
   });
   return drafts.map((draft) => {
     const { record, scope } = draft;
-    const whole = { ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) };
+    const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     return { ...draft, record: finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope) };
   });
 }

@@ -55,7 +55,7 @@ test("volumes_from shares all volumes of another service, also its image's, unle
 
 test('a file that others cannot read keeps its mode and owner, and a note says that it goes into the store', () => {
   const restricted = { mode: '0600', owner: '1000:100' };
-  const { lines, runs } = convert(web('"./key:/key:ro"'), { '/app/key': { kind: 'file', text: 'k', restricted } });
+  const { lines, runs } = convert(web('"./key:/key:ro"'), { '/app/key': { kind: 'file', text: 'k', ...restricted } });
   assert.deepEqual(runs['web']?.files, [{ path: '/key', content: 'k', ...restricted }]);
   assert.match(lines.join(), /keeps its mode 0600, but its content goes into the store/);
 });

@@ -6,7 +6,7 @@ import { harmlessFiles } from '#plan/access/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';
-import { bytesOf, type Piece, type Rule, type Scope } from './scope.ts';
+import { bytesOf, type Piece, type Project, type Rule, type Scope } from './scope.ts';
 
 interface Mount {
   type: string;
@@ -104,9 +104,9 @@ function namedVolume(name: string, item: Part, { project, report }: Scope): { so
   };
 }
 
-/** A file beside the compose file becomes part of the record, so that each machine has it. */
+/** A text file beside the compose file becomes part of the record, so that each machine has it, unless the app can write to the file itself. */
 function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
-  const { files } = scope.project;
+  const { files, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
   if (harmlessFiles.includes(path)) {
     if (!isReadOnly) scope.report('note', item, `the mount of ${path}`, 'it becomes read-only, so that it needs no grant');
@@ -114,20 +114,46 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   }
   const found = files.read(path);
   const isBeside = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
-  if (isBeside && found?.text !== undefined) {
-    if (!isReadOnly) scope.report('note', item, `the file ${source}`, 'it becomes part of the record, and the container can only read it');
-    return { files: [{ path: target, content: found.text, ...permissionsOf(found, item, source, scope) }] };
+  const content = isBeside ? found?.text : undefined;
+  const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
+  const place = isRelative ? places?.get(path) : undefined;
+  const isLeftHere = isRelative && places !== undefined && !place;
+  if (found && content !== undefined && (isReadOnly || isLeftHere)) {
+    const why = 'it becomes part of the record, and the container can only read it; to let it write, mount the directory of the file';
+    if (!isReadOnly) scope.report('note', item, `the file ${source}`, why);
+    return { files: [{ path: target, content, ...permissionsOf(found, item, source, scope) }] };
   }
+  if (isRelative) addRelative(path, found, !isReadOnly, scope.project);
+  if (isLeftHere) scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
+  const { constraint: _constraint, ...placed } = { source: path, ...place };
   // The agent would create a directory in place of a file.
-  const isNeeded = mustExist || found?.kind === 'file';
-  return { volumes: [{ source: path, target, ...(isReadOnly && { read_only: true }), ...(isNeeded && { must_exist: true }) }] };
+  const isNeeded = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
+  return { volumes: [{ ...placed, target, ...(isReadOnly && { read_only: true }), ...(isNeeded && { must_exist: true }) }] };
 }
 
-function permissionsOf({ isExecutable, restricted }: FoundFile, at: Part, name: string, { report }: Scope): { mode?: string } {
-  if (!restricted) return isExecutable ? { mode: '0555' } : {};
-  const why = `it keeps its mode ${restricted.mode}, but its content goes into the store, where every reader sees it; to avoid that, use secrets`;
+function addRelative(path: string, found: FoundFile | undefined, isWritten: boolean, { directory, relative }: Project): void {
+  const [from, to] = [directory, path].map((one) => one.split('/').filter(Boolean)) as [string[], string[]];
+  const differs = from.findIndex((part, at) => part !== to[at]);
+  const up = differs < 0 ? ['.'] : from.slice(differs).map(() => '..');
+  const name = [...up, ...to.slice(differs < 0 ? from.length : differs)].join('/');
+  relative.set(path, { path, name, ...(found && { kind: found.kind }), isWritten: isWritten || relative.get(path)?.isWritten === true });
+}
+
+/** A service runs on the machine that has its relative paths. */
+export function withConstraints(piece: Piece, { places }: Project): Piece {
+  const used = [...(places?.values() ?? [])].filter(({ origin }) => piece.run?.volumes?.some((volume) => volume.origin === origin));
+  const added = used.flatMap(({ constraint }) => constraint ?? []);
+  if (added.length === 0) return piece;
+  return { ...piece, placement: { ...piece.placement, constraints: [...new Set([...(piece.placement?.constraints ?? []), ...added])] } };
+}
+
+/** The owner counts only if others can't read the file: it would change the revision with each person who deploys. */
+function permissionsOf({ mode, owner }: FoundFile, at: Part, name: string, { report }: Scope): Pick<FoundFile, 'mode' | 'owner'> {
+  if (mode === undefined) return {};
+  if (/[4-7]$/.test(mode)) return { mode };
+  const why = `it keeps its mode ${mode}, but its content goes into the store, where every reader sees it; to avoid that, use secrets`;
   report('note', at, `the file ${name}`, why);
-  return restricted;
+  return { mode, ...(owner !== undefined && { owner }) };
 }
 
 export const tmpfs: Rule = (part, scope) => ({
@@ -169,8 +195,9 @@ export const configs: Rule = (part, scope) => ({
       const { at, keys, mode, name, target } = definitionOf(item, 'configs', scope);
       const file = keys.get('file');
       const variable = keys.get('environment');
+      const found = file && scope.project.files.read(scope.project.files.resolve(file.source.directory, textOf(file)));
       const content = file
-        ? scope.project.files.read(scope.project.files.resolve(file.source.directory, textOf(file)))?.text
+        ? found?.text
         : variable
           ? scope.project.variables.get(textOf(variable))
           : keys.has('content')
@@ -181,7 +208,7 @@ export const configs: Rule = (part, scope) => ({
         return [];
       }
       const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode).replace(/^0o?/, '');
-      return [{ path: target || `/${name}`, content, ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }) }];
+      return [{ path: target || `/${name}`, content, ...(found && permissionsOf(found, file, textOf(file), scope)), ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }) }];
     }),
   },
 });

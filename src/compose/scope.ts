@@ -1,5 +1,6 @@
 // What the rules for the keys of a service get and return.
 import type { Service } from '#model/generated.ts';
+import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
@@ -22,6 +23,12 @@ export interface Project {
   inactive: readonly string[];
   /** Names of the images that were built. */
   built: ReadonlySet<string>;
+  /** By absolute path. The rule for `volumes` adds to it. */
+  relative: Map<string, RelativePath>;
+  /** As in `ComposeInput`. */
+  places: ReadonlyMap<string, Place> | undefined;
+  /** Of the first compose file. */
+  directory: string;
   /** Services that others wait for until they have ended. */
   jobs: ReadonlySet<string>;
 }

@@ -7,6 +7,9 @@ export interface Constraint {
   values: string[];
 }
 
+/** Each node has this label, with its id. */
+export const nodeIdLabel = 'node.id';
+
 const among = /^\s*(.+?)\s+in\s*\(([^()]*)\)\s*$/;
 const compared = /^\s*([^=!]+?)\s*(==|!=)\s*(.*?)\s*$/;
 

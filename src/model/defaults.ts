@@ -277,7 +277,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.env_file !== undefined && { env_file: run.env_file }),
     secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
     ...(run.user !== undefined && { user: run.user }),
-    volumes: (run.volumes ?? []).map(({ external, local, must_exist, per_slot, read_only, source, target }) => ({
+    volumes: (run.volumes ?? []).map(({ content, external, local, must_exist, origin, per_slot, read_only, source, target }) => ({
       source,
       target,
       read_only: read_only ?? false,
@@ -285,6 +285,8 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(external && { external }),
       ...(must_exist && { must_exist }),
       ...(per_slot && { per_slot }),
+      ...(origin && { origin }),
+      ...(content && { content }),
     })),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.publish?.length && { publish: publicationsOf(run) }),

@@ -371,6 +371,14 @@ export interface Run {
      * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
      */
     per_slot?: boolean;
+    /**
+     * The relative path of a compose file that this volume stands for, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
+     */
+    origin?: string;
+    /**
+     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new.
+     */
+    content?: string;
   }[];
   /**
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
@@ -2876,6 +2884,15 @@ export interface Volume {
    * @maxItems 32
    */
   sources: string[];
+  /**
+   * The source of each volume with an `origin`, by origin. It outlives the stack.
+   */
+  origins?: {
+    /**
+     * Name or path.
+     */
+    [k: string]: string;
+  };
   /**
    * RFC 3339 date and time with zone.
    */

@@ -26,6 +26,8 @@ export function pathsOf(dataDir: string) {
     resolvConf: `${dataDir}/resolv.conf`,
     /** Content of `run.files`. */
     files: `${dataDir}/files`,
+    /** Directories that `stack deploy` has sent, until they are in their volumes. */
+    archives: `${dataDir}/archives`,
     meshConfig: `${dataDir}/mtls-agent.d`,
     mesh: `${dataDir}/mesh`,
     certificates: `${dataDir}/mesh/certs`,

@@ -36,7 +36,7 @@ test('docs/settings.md lists the families of the Docker API that the agent uses,
 });
 
 test('the proxy in docs/settings.md allows these families and no others', () => {
-  for (const method of ['GET', 'POST', 'DELETE']) {
+  for (const method of ['GET', 'POST', 'PUT', 'DELETE']) {
     const [, pattern = ''] = new RegExp(`'-allow${method}=(.+)'`).exec(page) ?? [];
     const allowed = Object.entries(requests).filter(([, path]) => new RegExp(`^${pattern}$`).test(`/v1.41${path}`));
     const used = Object.keys(usedApi).filter((family) => usedApi[family]?.includes(method));

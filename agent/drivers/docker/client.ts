@@ -11,7 +11,7 @@ const apiVersion = 'v1.41';
  * with docs/settings.md, where operators find it. Not EXEC: only a person's command uses it, and a proxy may deny it.
  */
 export const usedApi: Readonly<Record<string, readonly string[]>> = {
-  CONTAINERS: ['GET', 'POST', 'DELETE'],
+  CONTAINERS: ['GET', 'POST', 'PUT', 'DELETE'],
   EVENTS: ['GET'],
   IMAGES: ['GET', 'POST', 'DELETE'],
   INFO: ['GET'],

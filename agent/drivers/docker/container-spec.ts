@@ -41,7 +41,7 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
 
 /** The labels mark a volume that the engine creates for this container. An existing one keeps its own. */
 function volumeMount(
-  { readOnly, source, target }: UnitSpec['volumes'][number],
+  { hidesImage = false, readOnly, source, target }: UnitSpec['volumes'][number],
   { cluster, node }: UnitLabels,
   protectsSubmounts: boolean,
 ): MountSettings {
@@ -50,7 +50,7 @@ function volumeMount(
   const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
-  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: false, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: hidesImage, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
 
 /** The engine rejects more CPUs than it has. */
@@ -233,6 +233,17 @@ export function containerBody(
       ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
+  };
+}
+
+/** A container that never starts: Docker unpacks an archive into a volume only through a container. */
+export function fillContainerBody({ image = '', labels }: UnitSpec, source: string, target: string): ContainerCreateOptions {
+  return {
+    Image: image,
+    // No agent takes it for an app, whatever labels the image has.
+    Labels: Object.fromEntries(Object.values(labelNames).map((name) => [name, ''])),
+    Entrypoint: ['never-started'],
+    HostConfig: { NetworkMode: 'none', Mounts: [volumeMount({ source, target, readOnly: false, hidesImage: true }, labels, false)] },
   };
 }
 

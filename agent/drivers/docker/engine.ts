@@ -14,6 +14,8 @@ import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
+import { fillVolumes } from './fill.ts';
+import type { Archives } from '#agent/state/archives.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts } from './mounts.ts';
@@ -45,6 +47,8 @@ export interface DockerOptions {
   networkPrefix: number;
   /** For the content of `run.files`. */
   filesDirectory: string;
+  /** For volumes with `content`. */
+  archives?: Archives;
   ceiling?: Ceiling;
   /** Timeout of queries; default 15 s. Changes such as create and start get eight times as long. */
   timeoutMs?: number;
@@ -244,7 +248,12 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    const id = await this.#mounts.forCreate(spec, (safe) => this.#targets.forCreate(safe, () => this.#createWithFiles(safe, secretEnv)));
+    const id = await this.#mounts.forCreate(spec, (safe) =>
+      this.#targets.forCreate(safe, async () => {
+        await fillVolumes(this.#work, this.#options.archives, safe);
+        return this.#createWithFiles(safe, secretEnv);
+      }),
+    );
     if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
     return id;
   }

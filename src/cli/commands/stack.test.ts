@@ -10,6 +10,7 @@ import type { JobRun, MTLSPolicy, Service, ServiceStatus } from '#model/generate
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { collectBundle } from '#cli/compose-bundle.ts';
+import { localDirectories } from '#cli/local-directories.ts';
 import { followCompose } from '#cli/output/stack.ts';
 import { exitCodeOf } from '#cli/output/written.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
@@ -214,7 +215,10 @@ test('of two versions that are deployed at once, one is written as a whole, and 
     return collectBundle({ file: [own] }, env, 'shop');
   });
   const versions = (await Promise.all(collected)).map(async (bundle) =>
-    exitCodeOf((await followCompose(context.terminal, deployStack(context, { stack: 'shop', bundle }))) ?? []),
+    exitCodeOf(
+      (await followCompose(context.terminal, deployStack({ ...context, directories: localDirectories(env) }, { stack: 'shop', bundle }))) ??
+        [],
+    ),
   );
   assert.deepEqual(await Promise.all(versions), [0, 4]);
   assert.match(context.printed.err, /shop-setup was created meanwhile.*\nThe other services were not changed.*deploy again/);

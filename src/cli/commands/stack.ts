@@ -4,6 +4,7 @@ import { exitCodes } from '#model/errors.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import { deleteStack } from '#ops/stacks/delete.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
+import type { StackContext } from '#ops/stacks/directories.ts';
 import { listStacks, stackStatus } from '#ops/stacks/list.ts';
 import { isDone } from '#ops/stacks/state.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
@@ -34,11 +35,13 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .action(
       action(async (context, stack, { allowHostAccess, build, dryRun, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
+const { localDirectories } = await import('#cli/local-directories.ts');
+const local = { ...context, directories: localDirectories(env) };
         return withLocalDocker(env, context.signal, async (docker) => {
           const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
           const input = { stack, prune, laterRevisions, bundle };
-          if (dryRun) return preview(context, input);
-          return deploy({ ...context, findImage: docker.find }, input, { allowHostAccess, laterRevisions }, wait);
+          if (dryRun) return preview(local, input);
+          return deploy({ ...local, findImage: docker.find }, input, { allowHostAccess, laterRevisions }, wait);
         });
       }),
     );
@@ -70,7 +73,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     );
 }
 
-async function preview(context: Context, input: DeployInput): Promise<number> {
+async function preview(context: Context & StackContext, input: DeployInput): Promise<number> {
   const { diffStack } = await import('#ops/stacks/deploy.ts');
   const { terminal } = progressContext(context);
   const result = await followCompose(terminal, diffStack(context, input));
@@ -80,7 +83,7 @@ async function preview(context: Context, input: DeployInput): Promise<number> {
   return exitCodes.done;
 }
 
-async function deploy(context: Context & ImagesContext, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
+async function deploy(context: Context & ImagesContext & StackContext, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
   const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
   const deployed = await withConsent(shown.terminal, flags, (consent) =>

@@ -13,9 +13,10 @@ export interface FoundFile {
   kind: 'file' | 'directory' | 'other';
   /** Undefined if the file is large or not text. */
   text?: string;
-  isExecutable?: boolean;
-  /** Set if other users can't read the file. */
-  restricted?: { mode: string; owner: string };
+  /** Of a file: `0644`. */
+  mode?: string;
+  /** `uid:gid`. */
+  owner?: string;
 }
 
 export interface Files {

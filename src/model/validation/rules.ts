@@ -198,6 +198,8 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
     if (volume.per_slot && (volume.external || volume.source.startsWith('/')))
       refuse(`$.run.volumes[${at}].per_slot`, true, 'per_slot', "is for the cluster's own volumes; leave it out");
+    if (volume.content && (volume.external || volume.source.startsWith('/')))
+      refuse(`$.run.volumes[${at}].content`, volume.content, 'content', "is for the cluster's own volumes; leave it out");
     // A grant reserves the volumes of all slots by one name.
     if (!volume.source.startsWith('/') && slotSuffix.test(volume.source))
       refuse(`$.run.volumes[${at}].source`, volume.source, 'slot', 'must not end in .slot-N: such volumes belong to one slot');

@@ -1,5 +1,5 @@
 // The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
-import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
@@ -28,6 +28,8 @@ export interface Agents<Channel = unknown> {
   keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
   /** Throws `conflict` if the node has no room, and `engine_failed` if it can't load the image. `onSent` gets the bytes so far. */
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
+  /** Sends the files of a new volume. Calls `read` only if the node needs them. */
+  sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
   /** A channel for one TCP connection. Throws `not_found` if the app does not accept it. */

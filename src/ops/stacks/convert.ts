@@ -1,6 +1,6 @@
 // Converts a bundle of compose files to records.
 import { checkBundle, type ComposeBundle, imagesOf, inputOf, isRefused } from '#compose/bundle.ts';
-import { type Conversion, convertCompose } from '#compose/convert.ts';
+import { type ComposeInput, type Conversion, convertCompose } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
@@ -23,10 +23,11 @@ export interface ConvertInput {
  * Yields the findings and returns the records. If the volumes of an image are unknown, uses those of the `running` services with another
  * version of it. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the findings if a key is refused.
  */
-export function* convertRecords(
+export async function* convertRecords(
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
-): Generator<FindingEvent | MessageEvent, Conversion> {
+  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
+): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
@@ -36,8 +37,10 @@ export function* convertRecords(
     ...(environment && { environment }),
     ...(stack !== undefined && { stack }),
   };
-  const imageVolumes = yield* readImageVolumes(bundle, convertCompose(input), running);
-  const result = convertCompose({ ...input, imageVolumes });
+  const first = convertCompose(input);
+  const imageVolumes = yield* readImageVolumes(bundle, first, running);
+  const places = place && !isRefused(first) && { places: yield* place(first) };
+  const result = convertCompose({ ...input, imageVolumes, ...places });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.

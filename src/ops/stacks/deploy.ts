@@ -32,6 +32,7 @@ import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { convertRecords } from './convert.ts';
+import { placePaths, sendDirectories, type StackContext, type Transfer } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
 
@@ -44,25 +45,35 @@ export interface DeployInput extends Consent {
 }
 
 async function* planStack(
-  context: OpContext,
+  context: StackContext,
   { bundle, prune, stack }: DeployInput,
-): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers }> {
+): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; transfers: Transfer[] }> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
   const services = recordsOf<Service>(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
-  const converted = yield* convertRecords({ bundle, stack, environment }, services);
+  const transfers: Transfer[] = [];
+  const converted = yield* convertRecords({ bundle, stack, environment }, services, async function* (first) {
+    const placed = yield* placePaths(context, first, { stack, present: services, machineId: bundle.machine_id });
+    transfers.push(...placed.transfers);
+    return placed.places;
+  });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
   const desired = { ...converted, policies: [...converted.policies, ...policiesBetween(converted.services, others, environment)] };
   const changes = await planChanges(context, manifestsOf(context, stack, desired));
   refuseForeign(stack, changes);
-  return { changes, present, left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }) };
+  return {
+    changes,
+    present,
+    transfers,
+    left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
+  };
 }
 
 /** What `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`. */
-export async function* diffStack(context: OpContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
+export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const { changes, left } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
   if (Object.keys(input.bundle.built ?? {}).length > 0)
@@ -75,8 +86,8 @@ export async function* diffStack(context: OpContext, input: DeployInput): AsyncG
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none, and
  * `GrantNeeded`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  */
-export async function* deployStack(context: OpContext | ImagesContext, input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, present } = yield* planStack(context, input);
+export async function* deployStack(context: StackContext | (StackContext & ImagesContext), input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
+  const { changes, left, present, transfers } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
@@ -90,6 +101,7 @@ export async function* deployStack(context: OpContext | ImagesContext, input: De
       changes.filter(isService).map(({ record }) => record as Service),
     );
   }
+  yield* sendDirectories(context, transfers);
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
   for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))

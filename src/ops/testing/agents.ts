@@ -1,5 +1,5 @@
 // Agents in memory, for tests of operations and commands.
-import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -27,6 +27,8 @@ export class MemoryAgents implements Agents<never> {
   readonly nodes: Record<string, MemoryNode>;
   /** Each as `NAME on NODE`. */
   readonly deleted: string[] = [];
+  /** Archives, in the same form. */
+  readonly received: string[] = [];
   /** Calls of `openAgents` without `close`. */
   opened = 0;
 
@@ -68,6 +70,11 @@ export class MemoryAgents implements Agents<never> {
 
   async pushImage(nodeId: string, { id }: PushRequest): Promise<void> {
     (this.#node(nodeId).images ??= []).push(id);
+  }
+
+  async sendArchive(nodeId: string, { volume }: VolumeArchive): Promise<void> {
+    this.#node(nodeId);
+    this.received.push(`${volume} on ${nodeId}`);
   }
 
   async checkTunnel(nodeId: string, _request: TunnelRequest): Promise<void> {

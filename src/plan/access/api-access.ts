@@ -18,6 +18,8 @@ const functions = {
   exec: { rule: 'exec', role: 'operator' },
   /** To delete one. */
   volumes: { rule: 'volumes', role: 'operator' },
+  /** To send the files of a new volume. They count only for a service whose record has their hash. */
+  archives: { rule: 'volumes', role: 'deployer' },
   /** To send an image: a deployer chooses images anyway. The rules about images switch it off. */
   push: { rule: undefined, role: 'deployer' },
 } as const satisfies Record<string, { rule: keyof NodePolicy | undefined; role: PersonRole }>;

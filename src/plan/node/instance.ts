@@ -365,13 +365,17 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     secretFiles: run.secret_files,
     ...(run.user !== undefined && { user: run.user }),
     ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
-    volumes: runOfSlot(run, assignment.slot).volumes.map(({ external, must_exist: mustExist, read_only: readOnly, source, target }) => ({
-      source,
-      target,
-      readOnly,
-      ...(external && { isExternal: true }),
-      ...(mustExist && { mustExist }),
-    })),
+    volumes: runOfSlot(run, assignment.slot).volumes.map(
+      ({ content, external, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
+        source,
+        target,
+        readOnly,
+        ...(external && { isExternal: true }),
+        ...(mustExist && { mustExist }),
+        ...(origin && { hidesImage: true }),
+        ...(content && { content }),
+      }),
+    ),
     ...(app &&
       listens(assignment) &&
       !isOnHost &&

@@ -82,6 +82,20 @@ export interface PublishedPort {
   containerPort: number;
 }
 
+/** A named volume or a path of the machine. */
+interface UnitVolume {
+  source: string;
+  target: string;
+  readOnly: boolean;
+  /** A named volume that the cluster did not create. */
+  isExternal?: boolean;
+  mustExist?: boolean;
+  /** The engine copies no files of the image into it. */
+  hidesImage?: boolean;
+  /** SHA-256 of the archive with the files of a new volume. */
+  content?: string;
+}
+
 /** Everything that an engine needs to create a unit, with all defaults resolved. */
 export interface UnitSpec {
   labels: UnitLabels;
@@ -94,8 +108,7 @@ export interface UnitSpec {
   user?: string;
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
   isConfined?: boolean;
-  /** `isExternal`: a named volume that the cluster did not create. */
-  volumes: { source: string; target: string; readOnly: boolean; isExternal?: boolean; mustExist?: boolean }[];
+  volumes: UnitVolume[];
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
   publish?: PublishedPort;
   /** The same for extra ports. */

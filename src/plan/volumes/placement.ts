@@ -115,13 +115,17 @@ export function volumeWrites(context: PlanContext, { node_id: node, run, service
   // The volumes of previous revisions still exist.
   const written = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
   const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-mostSources);
-  if (existing && sameJson(existing.sources, sources)) return [];
+  const placed = dataVolumes(run).flatMap(({ origin, source }) => (origin === undefined ? [] : [[origin, source] as const]));
+  const origins = Object.entries({ ...existing?.origins, ...Object.fromEntries(placed) }).filter(([, source]) => sources.includes(source));
+  if (existing && sameJson(existing.sources, sources) && placed.every(([origin, source]) => existing.origins?.[origin] === source))
+    return [];
   const record: Volume = {
     ...existing,
     service,
     slot: String(slot),
     node_id: node,
     sources,
+    ...(origins.length > 0 && { origins: Object.fromEntries(origins) }),
     created_at: existing?.created_at ?? timestamp(nowMs),
   };
   return [before ? replace(before, record) : { key, record, expect: 0 }];

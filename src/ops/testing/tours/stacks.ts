@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { keyOf } from '#model/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -13,7 +14,9 @@ const bundleOf = (text: string): ComposeBundle => ({
   files: { '/shop/compose.yaml': { kind: 'file', text } },
 });
 
-export const tour: Tour = async (ops, context) => {
+export const tour: Tour = async (ops, cluster) => {
+  const directories = { measure: () => assert.fail(), read: () => assert.fail(), writers: () => assert.fail() };
+  const context = { ...cluster, directories, openAgents: new MemoryAgents().openAgents };
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');

@@ -2,7 +2,7 @@
 // out what would help.
 // Guarantees: a new filter does not compile without its reason and its relaxation.
 import { calledName } from '#model/address.ts';
-import { parseConstraint, satisfies } from '#model/constraints.ts';
+import { nodeIdLabel, parseConstraint, satisfies } from '#model/constraints.ts';
 import { appAddrOf, hostPortsOf } from '#model/defaults.ts';
 import type { DriverName, Node, Run, Service } from '#model/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/publish.ts';
@@ -214,14 +214,14 @@ function hasRoles({ roles }: Placement, node: Node): boolean {
 
 const parsed = new WeakMap<readonly string[], NonNullable<ReturnType<typeof parseConstraint>>[]>();
 
-function meetsConstraints({ constraints }: Placement, { labels = {} }: Node): boolean {
+function meetsConstraints({ constraints }: Placement, { labels, node_id: id }: Node): boolean {
   if (!constraints) return true;
   let all = parsed.get(constraints);
   if (!all) {
     all = constraints.map(parseConstraint).filter((constraint) => constraint !== undefined);
     parsed.set(constraints, all);
   }
-  return all.every((constraint) => satisfies(labels, constraint));
+  return all.every((constraint) => satisfies(constraint.label === nodeIdLabel ? { [nodeIdLabel]: id } : (labels ?? {}), constraint));
 }
 
 /** The first fixed port of an instance that is in use on a node. */

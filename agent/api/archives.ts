@@ -1,0 +1,45 @@
+// Receives the files of a new volume.
+import { on } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Archives } from '#agent/state/archives.ts';
+import type { ArchiveAnswer, VolumeArchive } from '#api/agent-protocol.ts';
+import { refuse } from '#api/clients/gate.ts';
+import { asPhotonError } from '#model/errors.ts';
+import type { ClientCertificate } from '#model/generated.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
+import { grantChannel } from './channel.ts';
+import type { VolumeSource } from './volumes.ts';
+
+export interface ArchiveSink {
+  archives: Pick<Archives, 'add' | 'find'>;
+}
+
+/** Asks for the archive unless the node has it, or has its volume already. */
+export async function answerArchive(
+  { archives, policy, volumes }: ArchiveSink & VolumeSource,
+  client: ClientCertificate,
+  archive: VolumeArchive,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const refusal = functionRefusal('archives', client, policy());
+  if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
+  const isNeeded = (await archives.find(archive)) === undefined && !(await volumes.has(archive.volume));
+  const channel = await grantChannel(request);
+  const answer = (message: ArchiveAnswer): void => channel.send(JSON.stringify(message));
+  const messages = on(channel, 'message', { close: ['close'], highWaterMark: 16 }) as AsyncIterableIterator<[Buffer]>;
+  async function* chunks(): AsyncGenerator<Buffer> {
+    answer({ state: 'send' });
+    for await (const [chunk] of messages) yield chunk;
+  }
+  try {
+    if (isNeeded) await archives.add(archive, chunks());
+    answer({ state: 'done' });
+  } catch (thrown) {
+    answer({ state: 'failed', message: asPhotonError(thrown).message });
+  } finally {
+    await messages.return?.();
+    channel.resume();
+    channel.close();
+  }
+}

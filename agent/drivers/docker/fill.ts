@@ -1,0 +1,46 @@
+// Fills new volumes from the archives that `stack deploy` has sent.
+// Guarantees: never writes to a volume that an app has used. No app gets a volume that is filled only in part: the container through which
+// Docker fills it exists until that is done, also after a crash of the agent.
+import { createReadStream } from 'node:fs';
+import type Docker from 'dockerode';
+import type { Archives } from '#agent/state/archives.ts';
+import { archiveRoot } from '#api/agent-protocol.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+import { fillContainerBody } from './container-spec.ts';
+import { engineError, statusOf } from './errors.ts';
+
+const parent = '/.photoncloud-fill';
+
+/** Throws `process_failed` if an archive is missing. The caller must create no other container with these volumes meanwhile. */
+export async function fillVolumes(docker: Docker, archives: Archives | undefined, spec: UnitSpec): Promise<void> {
+  for (const { content: sha256, source: volume, target } of spec.volumes) {
+    if (sha256 === undefined) continue;
+    const name = `photoncloud-fill-${sha256Hex(volume).slice(0, 24)}`;
+    const container = docker.getContainer(name);
+    try {
+      const isInterrupted = await exists(container);
+      if (!isInterrupted && (await exists(docker.getVolume(volume)))) continue;
+      const file = await archives?.find({ volume, sha256 });
+      if (file === undefined)
+        throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {
+          next: 'Run photoncloud-ctl stack deploy again. If it says that local changes were not sent, first run photoncloud-ctl volume release SERVICE/SLOT',
+        });
+      if (!isInterrupted) await docker.createContainer({ name, ...fillContainerBody(spec, volume, `${parent}/${archiveRoot}`) });
+      await container.putArchive(createReadStream(file), { path: parent });
+      // `v` removes only the empty volumes that the image declares.
+      await container.remove({ v: true });
+      await archives?.remove({ volume, sha256 });
+    } catch (error) {
+      throw error instanceof PhotonError ? error : engineError(error, `fill the volume ${volume}`);
+    }
+  }
+}
+
+function exists(thing: { inspect(): Promise<unknown> }): Promise<boolean> {
+  return thing.inspect().then(
+    () => true,
+    (error: unknown) => (statusOf(error) === 404 ? false : Promise.reject(error)),
+  );
+}

@@ -1,0 +1,29 @@
+// Sends the files of a new volume to an agent.
+import { on } from 'node:events';
+import type { WebSocket } from 'ws';
+import { PhotonError } from '#model/errors.ts';
+import { fieldsOf } from './agent-client.ts';
+import { plainText } from './agent-protocol.ts';
+
+/** Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the agent confirms. */
+export async function sendArchive(channel: WebSocket, read: () => AsyncIterable<Uint8Array>): Promise<void> {
+  let [problem, isSent] = ['the connection closed', false];
+  try {
+    for await (const [data] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
+      const [{ message, state } = {}] = fieldsOf(String(data));
+      if (state === 'done') return;
+      if (state !== 'send' || isSent) {
+        problem = plainText(String(message).slice(0, 500));
+        break;
+      }
+      isSent = true;
+      // If the agent has closed the channel, its last message says why.
+      for await (const chunk of read()) if (await new Promise((resolve) => channel.send(chunk, resolve))) break;
+      // An archive that has become shorter must not keep the agent waiting.
+      channel.send(Buffer.alloc(0), () => undefined);
+    }
+  } finally {
+    channel.terminate();
+  }
+  throw new PhotonError('api_unreachable', problem);
+}

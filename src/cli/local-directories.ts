@@ -1,0 +1,73 @@
+// Reads directories of this machine as archives, with GNU tar.
+// Guarantees: an unchanged directory gives the same bytes each time, with owners, modes and times. No link in it is followed.
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { realpath } from 'node:fs/promises';
+import { text } from 'node:stream/consumers';
+import { archiveRoot, largestArchive } from '#api/agent-protocol.ts';
+import { bytesText } from '#model/bytes.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { LocalDirectories } from '#ops/stacks/directories.ts';
+import { isWithin } from '#plan/access/host-access.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import type { Environment } from './options.ts';
+
+/** The directories of this machine, and the containers of the Docker that the environment names. */
+export function localDirectories(env: Environment): LocalDirectories {
+  return { measure, read, writers: (path) => writersOf(path, env) };
+}
+
+/** An answer of this machine's Docker; undefined if there is none, or it is an error. */
+export async function askLocalDocker(
+  path: string,
+  { DOCKER_HOST: host = 'unix:///var/run/docker.sock' }: Environment,
+): Promise<string | undefined> {
+  if (!host.startsWith('unix://')) return undefined;
+  const request = { socketPath: host.slice('unix://'.length), path, headers: { host: 'docker' } };
+  const answer = await exchange(request, { timeoutMs: 5000, largestAnswer: 4_000_000 }).catch(() => undefined);
+  return answer?.status === 200 ? answer.text : undefined;
+}
+
+function unsendable(path: string, why: string): PhotonError {
+  return new PhotonError('invalid_argument', `could not send ${path}: ${why}`, {
+    next: 'Fix this, or copy the directory to a node and deploy there as an operator',
+  });
+}
+
+async function* read(path: string): AsyncGenerator<Uint8Array> {
+  const args = ['--create', '--file=-', '--format=gnu', '--sort=name', '--numeric-owner', `--transform=s,^\\.,${archiveRoot},S`];
+  const tar = spawn('tar', [...args, `--directory=${path}`, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const problem = Promise.all([once(tar, 'close'), text(tar.stderr)]).then(
+    ([[code], said]) => (code === 0 ? undefined : (said.split('\n')[0] ?? '')),
+    ({ message }: Error) => message,
+  );
+  try {
+    yield* tar.stdout as AsyncIterable<Buffer>;
+    const why = await problem;
+    if (why !== undefined) throw unsendable(path, why);
+  } finally {
+    tar.kill();
+  }
+}
+
+async function measure(path: string): ReturnType<LocalDirectories['measure']> {
+  const hash = createHash('sha256');
+  let bytes = 0;
+  for await (const chunk of read(path)) {
+    hash.update(chunk);
+    if ((bytes += chunk.length) > largestArchive) throw unsendable(path, `it has more than ${bytesText(largestArchive)}`);
+  }
+  return { sha256: hash.digest('hex'), bytes };
+}
+
+async function writersOf(path: string, env: Environment): Promise<string[]> {
+  const containers = JSON.parse((await askLocalDocker('/containers/json', env)) ?? '[]') as {
+    Names: string[];
+    Mounts: { Source: string; RW: boolean }[] | null;
+  }[];
+  const paths = [path, await realpath(path)];
+  return containers
+    .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((one) => isWithin(Source, one))))
+    .map(({ Names: [name = ''] }) => name.replace(/^\//, ''));
+}

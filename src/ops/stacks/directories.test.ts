@@ -1,0 +1,106 @@
+// Where the relative paths of a stack are, after deployments from a node and from another machine.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import { sha256Hex } from '#model/digest.ts';
+import type { Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { GrantNeeded } from '#ops/grants/requests.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { deleteStack } from './delete.ts';
+import { deployStack } from './deploy.ts';
+
+interface From {
+  machine?: string;
+  directory?: string;
+  /** The content of the local files. */
+  version?: string;
+  writers?: string[];
+  file?: ComposeBundle['files'][string];
+}
+
+const at = '2026-12-01T00:00:00Z';
+const key = keyOf('demo', 'service', 'shop-web');
+
+async function cluster(mount: string) {
+  const context = opContext();
+  const agents = new MemoryAgents({ a: {}, b: {} });
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
+  for (const id of ['a', 'b', 'c'])
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', hostname: id, state: 'active', machine_id: id });
+  const stored = async (): Promise<Service> => JSON.parse((await context.store.get(key)).kv?.value ?? '') as Service;
+  const deploy = async ({ machine = 'laptop', directory = '/shop', version = '1', writers = [], file = { kind: 'directory' } }: From) => {
+    const text = `services: { web: { image: web, expose: [80], volumes: ["${mount}"] } }`;
+    const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, [`${directory}/data`]: file };
+    const bundle = { names: ['compose.yaml'], directory, env_files: [], profiles: [], variables: {}, files };
+    const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
+    const directories = { measure, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
+    const input = { stack: 'shop', bundle: { ...bundle, machine_id: machine } };
+    const run = (confirmed: string[]) => collect(deployStack({ ...context, ...agents, directories }, { ...input, confirmed }));
+    const { events } = await run([]).catch((error: Error) =>
+      error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
+    );
+    const record = await stored();
+    return { record, volume: record.run?.volumes?.[0], said: JSON.stringify(events.filter(({ type }) => type !== 'planned')) };
+  };
+  /** As the controller does with the first instance. */
+  const placeOn = async (node: string): Promise<void> => {
+    const { origin = '', source } = (await stored()).run?.volumes?.[0] ?? assert.fail();
+    const record = { service: 'shop-web', slot: '0', node_id: node, sources: [source], origins: { [origin]: source }, created_at: at };
+    await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), record);
+  };
+  return { agents, context, deploy, placeOn, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
+}
+
+test('on a node, a directory stays beside the compose file, also for deployments from elsewhere and after the stack was deleted', async () => {
+  const { agents, deploy, placeOn, remove } = await cluster('./data:/data');
+  const first = await deploy({ machine: 'b' });
+  assert.deepEqual([first.volume?.source, first.record.placement], ['/shop/data', { constraints: ['node.id==b'] }]);
+  const second = await deploy({ directory: '/home/anna/shop' });
+  assert.deepEqual(second.record, first.record);
+  assert.match(second.said, /\.\/data is \/shop\/data \(node.id==b\) since its first deployment; local changes were not sent/);
+  await placeOn('b');
+  await remove();
+  assert.deepEqual((await deploy({ machine: 'a', directory: '/other' })).record, first.record);
+  assert.deepEqual(agents.received, []);
+});
+
+test('from another machine, a writable directory fills a volume once, and not while a container writes to it', async () => {
+  const { agents, deploy, placeOn } = await cluster('./data:/data');
+  await assert.rejects(deploy({ writers: ['old-db'] }), { code: 'invalid_argument', next: /docker stop old-db/ });
+  const { record, said, volume } = await deploy({});
+  assert.equal(volume?.content, sha256Hex('1'));
+  assert.match(said, /could not send .\/data to c/);
+  await placeOn('a');
+  const later = await deploy({ machine: 'a', version: '2', writers: ['old-db'] });
+  assert.deepEqual(later.record, record);
+  assert.match(later.said, /local changes were not sent/);
+  assert.deepEqual(agents.received, [`${volume.source} on a`, `${volume.source} on b`]);
+});
+
+test('a read-only directory gets a new volume if it has changed', async () => {
+  const { deploy } = await cluster('./data:/data:ro');
+  const [first, same, changed] = [await deploy({}), await deploy({ machine: 'a' }), await deploy({ version: '2' })];
+  assert.deepEqual(same.record, first.record);
+  assert.equal(changed.volume?.content, sha256Hex('2'));
+  assert.notEqual(changed.volume.source, first.volume?.source);
+});
+
+test('a writable file stays writable on a node; from another machine, a note says that it does not', async () => {
+  const file = { kind: 'file', text: 'x' } as const;
+  const here = await (await cluster('./data:/data')).deploy({ machine: 'a', file });
+  assert.deepEqual(here.volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', must_exist: true });
+  const other = await (await cluster('./data:/data')).deploy({ file });
+  assert.deepEqual(other.record.run?.files, [{ path: '/data', content: 'x' }]);
+  assert.match(other.said, /the container can only read it/);
+});
+
+test("an operator's deployment takes no place from a record that a deployer has changed", async () => {
+  const { context, deploy } = await cluster('./data:/data');
+  const { record, volume } = await deploy({ machine: 'a' });
+  for (const source of ['/etc', 'of-another-service']) {
+    await putAs(context, key, { ...record, run: { ...record.run, volumes: [{ ...volume, source }] } });
+    assert.deepEqual((await deploy({ machine: 'a' })).volume, volume);
+  }
+});

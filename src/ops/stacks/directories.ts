@@ -1,0 +1,134 @@
+// Finds a place for each relative path of a stack, and sends local directories to the nodes.
+// Guarantees: reads no directory for a new writable volume while a local container may write to it. Sends only to nodes that may run a
+// service with the directory.
+import type { VolumeArchive } from '#api/agent-protocol.ts';
+import type { Conversion } from '#compose/convert.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Service, Volume } from '#model/generated.ts';
+import { type AgentsContext, withAgents } from '#ops/agents/context.ts';
+import { GrantRecords } from '#ops/grants/records.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { isWithin } from '#plan/access/host-access.ts';
+import { decidePlace, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
+import type { MessageEvent } from './events.ts';
+
+/** The directories of the machine with the compose files, by absolute path. */
+export interface LocalDirectories {
+  /** Throws `invalid_argument` if it is unreadable or too large. */
+  measure(path: string): Promise<Omit<VolumeArchive, 'volume'>>;
+  /** The archive that `measure` describes, unless the files have changed. */
+  read(path: string): AsyncIterable<Uint8Array>;
+  /** Names of the running containers that may write to it. */
+  writers(path: string): Promise<string[]>;
+}
+
+/** The context of operations that deploy. */
+export interface StackContext extends AgentsContext {
+  directories: LocalDirectories;
+}
+
+/** A local directory, and the nodes that get it. */
+export interface Transfer extends Pick<RelativePath, 'name' | 'path'> {
+  archive: VolumeArchive;
+  nodes: string[];
+}
+
+export interface Placed {
+  /** By absolute path. */
+  places: Map<string, Place>;
+  transfers: Transfer[];
+}
+
+const nodesAtOnce = 8;
+
+/** Writes nothing. Throws `invalid_argument` if a directory can't be sent, and `invalid_record` if its place may be in an invalid record. */
+export async function* placePaths(
+  context: StackContext,
+  { relative, services: desired }: Conversion,
+  given: { stack: string; present: readonly Service[]; machineId: string | undefined },
+): AsyncGenerator<MessageEvent, Placed> {
+  const placed: Placed = { places: new Map(), transfers: [] };
+  if (relative.length === 0) return placed;
+  const facts = { ...given, desired, ...(await readFacts(context, desired)) };
+  for (const one of relative) {
+    const decision = decidePlace(one, facts);
+    if (decision.state === 'none') continue;
+    const { name, path } = one;
+    const { state } = decision;
+    const local = state === 'new' || state === 'filled' ? await measure(context.directories, one, state) : undefined;
+    const place = state === 'new' && local ? withContent(decision.place, one, local.sha256) : decision.place;
+    const isCurrent = local?.sha256 === place.content;
+    placed.places.set(path, place);
+    if (local && isCurrent) placed.transfers.push({ name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
+    const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
+    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? ', filled from this machine' : ''}` };
+    else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
+      yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
+  }
+  yield* warnOfNested(relative, placed.places);
+  return placed;
+}
+
+async function readFacts(
+  context: StackContext,
+  desired: readonly Service[],
+): Promise<Pick<PlaceFacts, 'grants' | 'mayGrant' | 'nodes' | 'volumes'>> {
+  const records = new GrantRecords(context);
+  const volumes = await listKind(context, 'volume');
+  const invalid = volumes
+    .flatMap((found) => (found.ok ? [] : found.invalid))
+    .find(({ ids }) => desired.some(({ name }) => Object.values(ids)[0] === name));
+  if (invalid)
+    throw new PhotonError('invalid_record', `${invalid.key} is invalid, so the place of the stack's data is unknown; nothing was written`, {
+      next: 'Fix this record, or start without the data: photoncloud-ctl volume release SERVICE/SLOT',
+    });
+  return {
+    nodes: await records.valid('node'),
+    volumes: volumes.flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []),
+    grants: await records.valid('grant'),
+    mayGrant: await records.mayGrant(),
+  };
+}
+
+async function measure(directories: LocalDirectories, { isWritten, kind, name, path }: RelativePath, state: 'new' | 'filled') {
+  if (kind !== 'directory') return undefined;
+  // Its files are only compared.
+  if (state === 'filled') return directories.measure(path).catch(() => undefined);
+  const writers = isWritten ? await directories.writers(path) : [];
+  if (writers.length === 0) return directories.measure(path);
+  throw new PhotonError('invalid_argument', `could not send ${name}: a container of this machine writes to it; nothing was written`, {
+    next: `Stop it, and deploy again: docker stop ${writers.join(' ')}`,
+  });
+}
+
+function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<string, Place>): Generator<MessageEvent> {
+  const isVolume = ({ path }: RelativePath): boolean => places.get(path)?.source.startsWith('/') === false;
+  for (const inner of relative) {
+    const outer = relative.find((one) => one !== inner && isWithin(inner.path, one.path) && (one.isWritten || inner.isWritten));
+    if (outer && [inner, outer].some(isVolume))
+      yield {
+        type: 'warning',
+        message: `${inner.name} is a volume of its own: its changes do not appear in ${outer.name}, nor the reverse`,
+      };
+  }
+}
+
+/** A node that gets no archive causes a warning: only instances there wait for it. */
+export async function* sendDirectories(context: StackContext, transfers: readonly Transfer[]): AsyncGenerator<MessageEvent> {
+  for (const { archive, name, nodes, path } of transfers) {
+    const problems = await withAgents(context, async (agents) => {
+      const found: string[] = [];
+      const queue = [...nodes];
+      const work = async (): Promise<void> => {
+        for (let node = queue.shift(); node !== undefined; node = queue.shift())
+          await agents
+            .sendArchive(node, archive, () => context.directories.read(path), context.signal)
+            .catch((thrown: unknown) => void found.push(`${node}: ${asPhotonError(thrown).message}`));
+      };
+      await Promise.all(Array.from({ length: nodesAtOnce }, work));
+      return found.sort();
+    });
+    for (const problem of problems)
+      yield { type: 'warning', message: `could not send ${name} to ${problem}. An instance there waits until you deploy again` };
+  }
+}

@@ -1,0 +1,135 @@
+// Decides where the relative paths of a stack are: beside its compose file on one machine, or in volumes that are filled from there.
+// Guarantees: pure. A recorded place stays, from whichever machine the stack is deployed, and for data also after the stack was deleted.
+import { nodeIdLabel, parseConstraint } from '#model/constraints.ts';
+import { sha256Hex } from '#model/digest.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import type { Grant, Node, Service, Volume } from '#model/generated.ts';
+import { ownField } from '#model/json.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
+import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { reservedBy } from '#plan/access/reserved.ts';
+import { allows, lacksDriver } from '#plan/cluster/placement/filters.ts';
+
+/** A relative path of the compose files, with all its mounts. */
+export interface RelativePath {
+  /** Absolute, on the machine with the compose files. */
+  path: string;
+  /** From the directory of the first compose file: `./data`. */
+  name: string;
+  /** Absent if it does not exist. */
+  kind?: 'file' | 'directory' | 'other';
+  isWritten: boolean;
+}
+
+/** What the mounts of a relative path become. */
+export interface Place {
+  source: string;
+  origin: string;
+  /** SHA-256 of the archive from which a new volume is filled. */
+  content?: string;
+  /** For a path: the constraint that selects its machine. */
+  constraint?: string;
+}
+
+export interface PlaceFacts {
+  stack: string;
+  /** The stack's records in the store, and those of its compose files. */
+  present: readonly Service[];
+  desired: readonly Service[];
+  volumes: readonly Volume[];
+  nodes: readonly Node[];
+  grants: readonly Grant[];
+  /** Of the machine with the compose files. */
+  machineId: string | undefined;
+  mayGrant: boolean;
+}
+
+/**
+ * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`: a volume that gets the
+ * local files. `none`: a file that stays on this machine.
+ */
+export type Decision = { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place } | { state: 'none' };
+
+export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision {
+  const { kind = 'directory', name, path } = relative;
+  const origin = `${facts.stack}:${name}`;
+  const words = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
+  const volume = `${words}_${sha256Hex(origin).slice(0, 8)}`;
+  const here = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
+  const { content, hasData, nodeIds, source } = recordedOf(origin, volume, facts);
+  if (source?.startsWith('/')) {
+    const isHere = source === path && here.some(({ node_id: id }) => nodeIds.includes(id));
+    return { state: isHere ? 'here' : 'elsewhere', place: { source, origin, ...constraintFor(nodeIds) } };
+  }
+  const kept = { origin, ...(content !== undefined && { content }) };
+  // What is only read stays as it was sent if this machine lacks it.
+  const isKept = source === volume ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
+  if (source !== undefined && isKept) return { state: 'filled', place: { source, ...kept } };
+  if (source === undefined && mayBeBeside(relative, here, facts))
+    return { state: 'here', place: { source: path, origin, ...constraintFor(here.map(({ node_id: id }) => id)) } };
+  return kind === 'directory' ? { state: 'new', place: { source: volume, origin } } : { state: 'none' };
+}
+
+/** A new volume with its content. A read-only directory gets another volume with each change, so that instances change one by one. */
+export function withContent(place: Place, { isWritten }: RelativePath, content: string): Place {
+  return { ...place, source: isWritten ? place.source : `${place.source}_${content.slice(0, 12)}`, content };
+}
+
+/** The nodes that may run a service with this path. */
+export function nodesFor({ path }: RelativePath, facts: PlaceFacts): string[] {
+  const users = usersOf(path, facts);
+  return facts.nodes.filter((node) => users.some((service) => mayRun(service, node, facts))).map(({ node_id: id }) => id);
+}
+
+function usersOf(path: string, { desired }: PlaceFacts): Service[] {
+  return desired.filter(({ run }) => run?.volumes?.some(({ source }) => source === path));
+}
+
+function mayRun({ mode, name, placement = {}, replicas = 1, run = {} }: Service, node: Node, { nodes, volumes }: PlaceFacts): boolean {
+  const homes = volumes.filter(({ service }) => service === name).map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
+  const isHome = homes.some((home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id));
+  return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && (isHome || mode === 'global' || homes.length < Math.max(1, replicas));
+}
+
+function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {
+  const access = [`${isWritten ? 'write' : 'read'}:${path}`];
+  const isAllowed = ({ policy }: Node): boolean => !policy?.host_access || beyondCeiling(policy.host_access, access) === undefined;
+  const users = usersOf(path, facts);
+  // A global service needs its files on every node.
+  if (!facts.mayGrant || users.some(({ mode }) => mode === 'global')) return false;
+  return here.some((node) => isAllowed(node) && users.every((service) => mayRun(service, node, facts)));
+}
+
+/** A deployer can write any record. An operator's deployment must take no place from it that the service's grant does not cover. */
+function isTrusted(service: Service, grants: readonly Grant[]): boolean {
+  const grant = grants.find((one) => one.service === service.name);
+  const workload = workloadOfService(service, reservedBy(grants));
+  return workload.access.length > 0 ? requestGap(grant, service, workload) === undefined : !grant;
+}
+
+/** Volume records come first: an operator who moves data writes its node there. `volume`: the name that a volume of this origin has. */
+function recordedOf(origin: string, volume: string, { grants, nodes, present, volumes }: PlaceFacts) {
+  const isPossible = (source: string): boolean => source.startsWith('/') || source.startsWith(volume);
+  const isMount = (one: { origin?: string; source: string }): boolean => one.origin === origin && isPossible(one.source);
+  const data = volumes.find(({ origins = {}, sources }) => sources.some((one) => one === ownField(origins, origin) && isPossible(one)));
+  const service = present.find((one) => one.run?.volumes?.some(isMount) && isTrusted(one, grants));
+  const mounted = service?.run?.volumes?.find(isMount);
+  const source = data?.origins?.[origin] ?? mounted?.source;
+  const machine = nodes.find(({ node_id: id }) => id === data?.node_id)?.machine_id;
+  const alike = nodes.filter(({ machine_id: id }) => id !== undefined && id === machine).map(({ node_id: id }) => id);
+  const pin = (service?.placement?.constraints ?? []).map(parseConstraint).findLast((one) => one?.label === nodeIdLabel);
+  return {
+    source,
+    content: mounted?.source === source ? mounted?.content : undefined,
+    nodeIds: data ? [data.node_id, ...alike] : (pin?.values ?? []),
+    // No record shows where a job has written.
+    hasData: data !== undefined || service?.kind === 'job',
+  };
+}
+
+/** Several agents may run on one machine. */
+function constraintFor(nodeIds: readonly string[]): Pick<Place, 'constraint'> {
+  const ids = [...new Set(nodeIds)].sort();
+  if (ids.length === 0) return {};
+  return { constraint: ids.length === 1 ? `${nodeIdLabel}==${ids.join()}` : `${nodeIdLabel} in (${ids.join(', ')})` };
+}

@@ -144,7 +144,14 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sizes: new DirectorySizes(systemClock),
     report,
   });
-  const functions = { archives: new Archives(pathsOf(config.data_dir).archives), logs, usage, volumes, images: pushed, debug: openDebug(parts) };
+  const functions = {
+    archives: new Archives(pathsOf(config.data_dir).archives),
+    logs,
+    usage,
+    volumes,
+    images: pushed,
+    debug: openDebug(parts),
+  };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules });

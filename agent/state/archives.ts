@@ -56,7 +56,12 @@ export class Archives {
   /** Removes the oldest files. Each is only a copy. */
   async #makeRoom(allowed: number): Promise<void> {
     const paths = (await readdir(this.#directory)).filter((name) => !this.#arriving.has(name)).map((name) => join(this.#directory, name));
-    const files = await Promise.all(paths.map(async (path) => ({ path, ...(await stat(path).catch(() => ({ size: 0, mtimeMs: 0 }))) })));
+    const files = await Promise.all(
+      paths.map(async (path) => {
+        const { mtimeMs, size } = await stat(path).catch(() => ({ size: 0, mtimeMs: 0 }));
+        return { path, mtimeMs, size };
+      }),
+    );
     let bytes = 0;
     for (const [at, { path, size }] of files.sort((a, b) => b.mtimeMs - a.mtimeMs).entries())
       if ((bytes += size) > allowed || at >= mostArchives) await rm(path, { force: true });

@@ -5,6 +5,9 @@ import { explain } from '#model/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
 import type { ConditionView } from '#plan/shared/conditions.ts';
+import { namedVolumesOf, reportableVolumes } from '#plan/volumes/unrecorded.ts';
+import { sameJson } from '#model/json.ts';
+import { storeOf } from '#agent/drivers/engines.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { ApplyContext } from '#agent/apply.ts';
 import type { Part, PassResult } from '#agent/part.ts';
@@ -26,6 +29,9 @@ interface NodeReportsOptions {
 }
 
 const warningsEveryMs = 60_000;
+const volumesEveryMs = 60_000;
+/** An engine that hangs must not delay the reports. */
+const volumesPatienceMs = 2000;
 
 /** Reports the node and its instances. Each written change is also an event. */
 export class NodeReports implements Part {
@@ -33,6 +39,7 @@ export class NodeReports implements Part {
   readonly #options: NodeReportsOptions;
   readonly #addressCheck: AddressCheck;
   #warnings: { value: EngineWarnings | undefined; atMs: number } | undefined;
+  #volumes: { names: string[] | undefined; assigned: string[]; atMs: number } | undefined;
 
   constructor(options: NodeReportsOptions) {
     this.#options = options;
@@ -63,6 +70,7 @@ export class NodeReports implements Part {
     const problem = addressProblem(address);
     if (problem) conditions.push(problem);
     conditions.push(...this.#options.conditions());
+    const volumes = await this.#volumeNames(work);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     // Until the engine has answered, the record stays as it is.
     const images = pushed?.ids() ?? node.images ?? [];
@@ -71,7 +79,17 @@ export class NodeReports implements Part {
       plan,
       work,
       node,
-      facts: { machineId, hostname, cpuMillicores, memoryBytes, conditions, address, images, ...(apiPort !== undefined && { apiPort }) },
+      facts: {
+        machineId,
+        hostname,
+        cpuMillicores,
+        memoryBytes,
+        conditions,
+        address,
+        images,
+        volumes,
+        ...(apiPort !== undefined && { apiPort }),
+      },
       heartbeatS: reading.heartbeatS,
       session,
     });
@@ -79,6 +97,23 @@ export class NodeReports implements Part {
 
   close(): Promise<void> {
     return this.reporter.close();
+  }
+
+  /** With those of its assignments: the controller must see a volume while an instance explains it, and a job may end within a pass. */
+  async #volumeNames(work: PassResult['work']): Promise<string[] | undefined> {
+    const { clock, engines } = this.#options.context.interfaces;
+    const assigned = reportableVolumes(work.flatMap(({ assignment }) => namedVolumesOf(assignment)));
+    const last = this.#volumes;
+    if (last && sameJson(last.assigned, assigned) && clock.monotonic() - last.atMs < volumesEveryMs) return last.names;
+    const store = storeOf(engines, 'volumes');
+    if (!store) return undefined;
+    const own = await new Promise<string[] | undefined>((resolve) => {
+      const late = clock.after(volumesPatienceMs, () => resolve(last?.names));
+      const listed = store.list(new Set()).then((all) => all.map(({ name }) => name));
+      void listed.then(resolve, () => resolve(last?.names)).finally(() => late.cancel());
+    });
+    this.#volumes = { names: own && reportableVolumes([...own, ...assigned]), assigned, atMs: clock.monotonic() };
+    return this.#volumes.names;
   }
 
   async #warningConditions(): Promise<ConditionView[]> {

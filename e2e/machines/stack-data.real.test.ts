@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#e2e/harness/records.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 
@@ -97,4 +98,13 @@ test("a deployer's directories are sent: a writable one once, a read-only one wi
   assert.match(await deploy(deployer, 'sent', '/srv/sent', keys), /\.\/data is the volume .* local changes were not sent/);
   assert.equal(await inside('sent', 'cat /www/page /data/seed'), '2\n1\napp\n');
   assert.equal(await first.must('docker ps --all --quiet --filter name=photoncloud-fill; ls /var/lib/photoncloud/archives'), '');
+});
+
+test("a volume that no record explains is in its node's record as unrecorded, and no other is", async () => {
+  const { admin, clusterId, first } = cluster;
+  await first.must(`docker volume create --label photoncloud.cluster=${clusterId} --label photoncloud.node=${first.name} restored`);
+  // The agent lists its volumes again when those of its instances change.
+  await deploy(admin, 'later', '/srv/later', { volumes: ['/data'] });
+  const names = await waitFor('the report', async () => (await readRecord(admin, `nodes/${first.name}`))?.['unrecorded_volumes']);
+  assert.deepEqual(names, ['restored']);
 });

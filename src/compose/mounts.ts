@@ -118,7 +118,7 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
   const place = isRelative ? places?.get(path) : undefined;
   const isLeftHere = isRelative && places !== undefined && !place;
-  if (found && content !== undefined && (isReadOnly || isLeftHere)) {
+  if (found && content !== undefined && !place && (isReadOnly || isLeftHere)) {
     const why = 'it becomes part of the record, and the container can only read it; to let it write, mount the directory of the file';
     if (!isReadOnly) scope.report('note', item, `the file ${source}`, why);
     return { files: [{ path: target, content, ...permissionsOf(found, item, source, scope) }] };
@@ -208,7 +208,14 @@ export const configs: Rule = (part, scope) => ({
         return [];
       }
       const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode).replace(/^0o?/, '');
-      return [{ path: target || `/${name}`, content, ...(found && permissionsOf(found, file, textOf(file), scope)), ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }) }];
+      return [
+        {
+          path: target || `/${name}`,
+          content,
+          ...(found && permissionsOf(found, file, textOf(file), scope)),
+          ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }),
+        },
+      ];
     }),
   },
 });

@@ -372,7 +372,7 @@ export interface Run {
      */
     per_slot?: boolean;
     /**
-     * The relative path of a compose file that this volume stands for, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
+     * The relative path of a compose file that this volume replaces, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
      */
     origin?: string;
     /**
@@ -1797,6 +1797,14 @@ export interface NodeReport {
    */
   images?: string[];
   /**
+   * Named volumes that the agent has created, or is about to; absent if they are unknown.
+   *
+   * @maxItems 256
+   *
+   * Items: Name of a volume.
+   */
+  volumes?: string[];
+  /**
    * Conditions that hold now.
    *
    * @maxItems 40
@@ -1877,7 +1885,7 @@ export interface NodePolicy {
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes through the agent.
+   * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
 }
@@ -1998,6 +2006,22 @@ export interface Node {
    */
   images?: string[];
   /**
+   * Named volumes that its agent has created, as it reports.
+   *
+   * @maxItems 256
+   *
+   * Items: Name of a volume.
+   */
+  volumes?: string[];
+  /**
+   * Those of `volumes` that appeared without an instance, as after a restore of the store. A slot with one of them waits for `photoncloud-ctl volume bind`.
+   *
+   * @maxItems 256
+   *
+   * Items: Name of a volume.
+   */
+  unrecorded_volumes?: string[];
+  /**
    * Conditions that hold now.
    *
    * @maxItems 64
@@ -2065,7 +2089,7 @@ export interface NodePolicy1 {
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes through the agent.
+   * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
 }
@@ -3045,7 +3069,7 @@ export interface NodePolicy2 {
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes through the agent.
+   * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
 }

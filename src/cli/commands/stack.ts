@@ -35,8 +35,8 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .action(
       action(async (context, stack, { allowHostAccess, build, dryRun, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
-const { localDirectories } = await import('#cli/local-directories.ts');
-const local = { ...context, directories: localDirectories(env) };
+        const { localDirectories } = await import('#cli/local-directories.ts');
+        const local = { ...context, directories: localDirectories(env) };
         return withLocalDocker(env, context.signal, async (docker) => {
           const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
           const input = { stack, prune, laterRevisions, bundle };
@@ -83,7 +83,12 @@ async function preview(context: Context & StackContext, input: DeployInput): Pro
   return exitCodes.done;
 }
 
-async function deploy(context: Context & ImagesContext & StackContext, input: DeployInput, flags: GrantFlags, timeoutMs?: number): Promise<number> {
+async function deploy(
+  context: Context & ImagesContext & StackContext,
+  input: DeployInput,
+  flags: GrantFlags,
+  timeoutMs?: number,
+): Promise<number> {
   const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
   const deployed = await withConsent(shown.terminal, flags, (consent) =>

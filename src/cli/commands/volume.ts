@@ -1,9 +1,10 @@
-// volume list|show|release|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
+// volume list|show|bind|release|delete: shows where data is and what uses it, lets instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
 import { deleteVolume } from '#ops/agents/volumes/delete.ts';
 import { listVolumes, showVolume, type VolumeEvent } from '#ops/agents/volumes/read.ts';
+import { bindVolume } from '#ops/records/bind-volume.ts';
 import { releaseVolumes } from '#ops/records/release-volumes.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Action } from '#cli/command.ts';
@@ -26,6 +27,15 @@ export function addVolumeCommands(program: Command, action: Action): void {
       action((context, name) =>
         print(context, showVolume(context, { name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
       ),
+    );
+  volume
+    .command('bind <slot> <node>')
+    .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
+    .action(
+      action(async (context, slot, node) => {
+        printResult(context, await bindVolume(context, { slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
+        return exitCodes.done;
+      }),
     );
   volume
     .command('release <slots...>')

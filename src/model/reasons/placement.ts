@@ -18,6 +18,11 @@ export const placementReasons = {
   ),
   /** `volumes`: the data that it needs, such as `app/0 on node-1`. */
   data_apart: row({ volumes: 'texts' }, ({ volumes }) => `its volumes have data on different nodes: ${volumes.join(', ')}`),
+  /** `volumes`: such as `db-data on node-1`. `volume`: the service and slot. */
+  data_unrecorded: row(
+    { volumes: 'texts', volume: 'text' },
+    ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
+  ),
   // One node.
   node_closed: row({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),
   driver_missing: row({ node: 'text', driver: 'text' }, ({ node, driver }) => `${node} does not run the driver ${driver}`),

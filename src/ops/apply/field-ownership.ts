@@ -44,6 +44,8 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     policy: 'agent',
     trusted_cas: 'agent',
     images: 'agent',
+    volumes: 'agent',
+    unrecorded_volumes: 'controller',
     api_port: 'agent',
   },
   instance: {

@@ -6,6 +6,7 @@ import { keyOf } from '#model/keys.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
 import { imagesOf, MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
 import { convertBundle } from './convert.ts';
 import { deployStack } from './deploy.ts';
 
@@ -21,7 +22,7 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
     await putAlive(context, id);
   }
   const agents = new MemoryAgents(Object.fromEntries(Object.keys(nodes).flatMap((id) => (id === 'silent' ? [] : [[id, {}]]))));
-  const sending = { ...context, openAgents: agents.openAgents, findImage: imagesOf({ app: own }) };
+  const sending = { directories: noDirectories, ...context, openAgents: agents.openAgents, findImage: imagesOf({ app: own }) };
   const deploy = async (keys: string, built: Record<string, string> = {}) => {
     const files = {
       '/shop/compose.yaml': { kind: 'file' as const, text: `services: { web: { build: ., image: app, expose: [80], ${keys} } }` },

@@ -86,7 +86,10 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
  * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none, and
  * `GrantNeeded`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  */
-export async function* deployStack(context: StackContext | (StackContext & ImagesContext), input: DeployInput): AsyncGenerator<StackEvent, Written[]> {
+export async function* deployStack(
+  context: StackContext | (StackContext & ImagesContext),
+  input: DeployInput,
+): AsyncGenerator<StackEvent, Written[]> {
   const { changes, left, present, transfers } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);

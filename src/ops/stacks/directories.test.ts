@@ -37,7 +37,8 @@ async function cluster(mount: string) {
     const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
     const directories = { measure, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
     const input = { stack: 'shop', bundle: { ...bundle, machine_id: machine } };
-    const run = (confirmed: string[]) => collect(deployStack({ ...context, ...agents, directories }, { ...input, confirmed }));
+    const run = (confirmed: string[]) =>
+      collect(deployStack({ ...context, openAgents: agents.openAgents, directories }, { ...input, confirmed }));
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );

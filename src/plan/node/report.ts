@@ -193,6 +193,8 @@ export interface NodeFacts {
   images?: readonly string[];
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
+  /** Named volumes; absent if they are unknown. */
+  volumes?: string[] | undefined;
   /** Absent if the address was not checked. */
   address?: AddressView;
 }
@@ -313,6 +315,7 @@ export function nodeReport(
     policy: snapshot.policy,
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),
+    ...(facts.volumes && { volumes: facts.volumes }),
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
     ...(conditions.length > 0 && { conditions }),

@@ -88,7 +88,9 @@ function usersOf(path: string, { desired }: PlaceFacts): Service[] {
 function mayRun({ mode, name, placement = {}, replicas = 1, run = {} }: Service, node: Node, { nodes, volumes }: PlaceFacts): boolean {
   const homes = volumes.filter(({ service }) => service === name).map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
   const isHome = homes.some((home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id));
-  return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && (isHome || mode === 'global' || homes.length < Math.max(1, replicas));
+  return (
+    allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && (isHome || mode === 'global' || homes.length < Math.max(1, replicas))
+  );
 }
 
 function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {

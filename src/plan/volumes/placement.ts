@@ -12,6 +12,7 @@ import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
+import { unrecordedFor } from './unrecorded.ts';
 
 const mostSources = 32;
 
@@ -51,6 +52,8 @@ export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Pr
     if (node !== undefined) return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
     const key = context.key('volume', service, String(slot));
     if (context.snapshot.tables.invalid.has(key)) return { unreadable: key };
+    const unrecorded = unrecordedFor(context.snapshot.tables, subject);
+    if (unrecorded.length > 0) return { unrecorded, slot: `${service}/${slot}` };
   }
   return sharedHomeOf(context, subject, previous);
 }
@@ -72,6 +75,7 @@ export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: 
 /** Why no node can be chosen for the data; undefined if one can. */
 export function whyNoNodeForData(home: SharedHome | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
+  if (home && 'unrecorded' in home) return explain('data_unrecorded', { volumes: home.unrecorded.slice(0, 8), volume: home.slot });
   if (!home || !('unreadable' in home)) return undefined;
   const problem =
     'is invalid, so the node with the data is unknown (to start without the data: photoncloud-ctl volume release SERVICE/SLOT)';

@@ -19,8 +19,13 @@ export interface Subject {
 /**
  * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`: another node is possible.
  * `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume record, which may name the node.
+ * `unrecorded`: nodes report data for `slot` that no record names.
  */
-export type SharedHome = { node: string; volume: string; isOptional?: true } | { apart: string[] } | { unreadable: string };
+export type SharedHome =
+  | { node: string; volume: string; isOptional?: true }
+  | { apart: string[] }
+  | { unreadable: string }
+  | { unrecorded: string[]; slot: string };
 
 /** The instance that another one replaces, if the next one may stay on its node. */
 export interface Previous {

@@ -29,4 +29,11 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'volume', 'web', '0'), volume);
   assert.deepEqual(actions(await ops.releaseVolumes(context, { slots: ['web/0'] })), ['released']);
   assert.equal((await context.store.get(keyOf('demo', 'volume', 'web', '0'))).kv, undefined);
+
+  const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data', per_slot: true }] };
+  await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 1 }, run });
+  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
+  await ops.bindVolume(context, { slot: 'db/1', node: 'n1' });
+  assert.match((await context.store.get(keyOf('demo', 'volume', 'db', '1'))).kv?.value ?? '', /"data.slot-1"/);
+  await assert.rejects(ops.bindVolume(context, { slot: 'db/1', node: 'n1' }), /is bound to a node already/);
 };

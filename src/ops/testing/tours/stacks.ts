@@ -3,6 +3,7 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import { keyOf } from '#model/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 const bundleOf = (text: string): ComposeBundle => ({
@@ -15,8 +16,7 @@ const bundleOf = (text: string): ComposeBundle => ({
 });
 
 export const tour: Tour = async (ops, cluster) => {
-  const directories = { measure: () => assert.fail(), read: () => assert.fail(), writers: () => assert.fail() };
-  const context = { ...cluster, directories, openAgents: new MemoryAgents().openAgents };
+  const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents().openAgents };
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
   const stack = 'shop';
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');

@@ -3,6 +3,7 @@
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
 import type { Entry } from '#model/entry.ts';
 import type { Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { withVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
@@ -52,7 +53,7 @@ function copyNode(
   { verdict, nowMs }: { verdict: AddressVerdict | undefined; nowMs: number },
 ): ClusterAction[] {
   const isTaken = (machineId: string): boolean => [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
-  const after = withAddress(withNodeReport(record, report, isTaken), verdict, nowMs);
+  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken), report.volumes), verdict, nowMs);
   const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
   if (next === record) return [];
   const copy = copied(key, next, modRevision);

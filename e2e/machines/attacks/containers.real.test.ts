@@ -123,6 +123,7 @@ describe('a confined container', () => {
       'UDP to its gateway': { protocol: 'udp', source: own, target: shop.Gateway, port },
       loopback: { protocol: 'tcp', source: own, target: '127.0.0.1', port: 22 },
       'IPv6 as its container': { protocol: 'udp', source: shop.GlobalIPv6Address, target: thief.IPv6Gateway, port },
+      'IPv6 whose answer goes to loopback': { protocol: 'udp', source: '::', target: thief.IPv6Gateway, port },
       'its IPv6 gateway': { protocol: 'tcp', source: own6, target: shop.IPv6Gateway, port },
     };
     const honest: Record<string, Opening> = {

@@ -84,6 +84,10 @@ test('containers with IPv6 reach the sidecar on the other bridge of their servic
   assert.match(rules, /set sources6 \{.* elements = \{ "br6-web" \. fd00:0:0:1::\/64 \}; \}/);
 });
 
+test('a container sends only ICMP without an IPv6 address, also on a bridge without IPv6: an answer would go to loopback', () => {
+  assert.match(rulesIn(node()) ?? '', /chain sources \{\n( {4}.*\n)* {4}iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop\n/);
+});
+
 test('the queries of a container are limited at any port of the DNS server, because the sidecar accepts them at its own port too', () => {
   const limit = `iifname "${bridge}" ip daddr 10.211.0.1 meta l4proto udp limit rate over`;
   assert.ok(rulesIn(node())?.includes(limit));

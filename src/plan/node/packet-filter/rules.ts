@@ -353,6 +353,8 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
       // IPv6 neighbours find each other with link-local addresses, or without one.
       'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
+      // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
+      'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
       // A container can't become the router of the machine.
       'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
       // Some versions of Docker let containers send to the loopback addresses of the machine.

@@ -60,6 +60,7 @@ test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) fo
 	node e2e/run.ts capabilities
 
 test-all: setup ## Run `make test` and all tests on real parts, as root. Needs micromamba
+	@e2e/setup.sh all
 	@e2e/conda.sh
 	@$(MAKE) --no-print-directory test
 	node e2e/run.ts real

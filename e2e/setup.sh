@@ -3,6 +3,7 @@
 # network namespaces, an image registry, an ACME server, shells, Prometheus, nginx, and clients and databases for tests of the mesh, with
 # gRPC for Go and Python, and programs that need the capabilities of a container.
 # debootstrap builds the root file system of booted machines.
+# `all` also installs the servers that only `make test-all` puts into images.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -22,6 +23,10 @@ declare -A file_of=(
   [golang-google-grpc-dev]=/usr/share/gocode/src/google.golang.org/grpc/server.go
   [python3-grpcio]=/usr/lib/python3/dist-packages/grpc/__init__.py
 )
+if [[ ${1:-} == all ]]; then
+  package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
+  package_of+=([s6-svscan]=s6 [gosu]=gosu)
+fi
 if [[ ${1:-} == bench-mesh ]]; then
   package_of+=([haproxy]=haproxy [stunnel4]=stunnel4)
   file_of+=([libnginx-mod-stream]=/usr/lib/nginx/modules/ngx_stream_module.so)

@@ -1,0 +1,200 @@
+// The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as docs/compose.md says.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { parse } from 'yaml';
+import { knownKeys } from '#compose/service-keys.ts';
+import { unsupported } from '#compose/unsupported.ts';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
+
+/** By the first column of the table in docs/compose.md: the facts that differ, as `SERVICE: FACT`. */
+const differences: Readonly<Record<string, RegExp>> = {
+  'host name': /^(?!identity|named|granted).*: (hostname|variable HOSTNAME)$/,
+  environment: /: variable NVIDIA_VISIBLE_DEVICES$/,
+  '`/etc/resolv.conf`': /: mount \/etc\/resolv.conf$/,
+  '`/tmp`': /^hardened: mount \/tmp$/,
+  swap: /^deployed: swap$/,
+};
+const seen = new Set<string>();
+
+/** By `SERVICE: FACT`. */
+type Facts = Map<string, string>;
+
+/** A way to run a compose file. */
+interface Runner {
+  name: string;
+  /** Starts or updates the services. */
+  up(project: string): string;
+  /** Only until the containers exist. */
+  create(project: string): string;
+  /** Also removes the volumes. */
+  down(project: string): string;
+  label(project: string, service: string): string;
+}
+
+const compose: Runner = {
+  name: 'docker',
+  up: () => 'DOCKER_BUILDKIT=0 docker-compose --profile all up --detach --wait',
+  create: () => 'docker-compose create',
+  down: () => 'docker-compose --profile all down --volumes --timeout 0; rm -rf /srv/missing',
+  label: (_, service) => `com.docker.compose.service=${service}`,
+};
+const stack: Runner = {
+  name: 'stack',
+  up: (project) => `${stack.create(project)} --wait=${patienceMs / 1000}s`,
+  create: (project) => `photoncloud-ctl stack deploy ${project} --profile all --build --allow-host-access`,
+  down: (project) => `photoncloud-ctl stack delete ${project} --force`,
+  label: (project, service) => `photoncloud.service=${project}-${service}`,
+};
+
+let cluster: InstalledCluster;
+
+const here = (...path: string[]): string => join(import.meta.dirname, ...path);
+const caseOf = (project: string): string => readFileSync(here('cases', `${project}.yaml`), 'utf8');
+const servicesOf = (project: string): Record<string, object> =>
+  (parse(caseOf(project), { merge: true }) as { services: Record<string, object> }).services;
+
+before(async () => {
+  cluster = await installCluster({ name: 'differential', machines: [{}, { joins: false }] });
+  const { first } = cluster;
+  const scratch = await createScratch('differential');
+  execFileSync('musl-gcc', ['-static', '-o', join(scratch.dir, 'udp-echo'), here('udp-echo.c')]);
+  const programs = { probe: here('probe.sh'), call: here('call.sh'), 'udp-echo': join(scratch.dir, 'udp-echo') };
+  for (const [name, path] of Object.entries(programs)) await first.write(`/srv/probe/${name}`, readFileSync(path), 0o755);
+  await scratch.close();
+  await first.write('/usr/local/bin/docker-compose', readFileSync(condaProgram('docker-compose')), 0o755);
+  await first.must('docker build -t localhost/probe:1 -f - /srv/probe', {
+    input: `FROM ${busyboxImage}\nCOPY probe call udp-echo /bin/\nENV PORT=3000\nENTRYPOINT ["/bin/probe"]\nCMD ["default"]\n`,
+  });
+  await first.must('docker build -t localhost/probe-with-volume:1 -', { input: 'FROM localhost/probe:1\nVOLUME /var/lib/db/data\n' });
+});
+
+after(() => cluster?.stop());
+
+/** Creates the directory of a project, with the files that the cases use. */
+async function prepare(runner: Runner, project: string): Promise<void> {
+  await cluster.first.write(`/srv/${runner.name}/${project}/compose.yaml`, caseOf(project));
+  await inProject(
+    runner,
+    project,
+    `printf '%s\\n' FROM_FILE=file 'QUOTED="a b" # comment' 'COMMENTED= # comment' >variables.env; echo other.key=value >labels.env
+    mkdir present shown; echo text | tee present/file shown/file public private writable token
+    printf '%s\\n' 'FROM localhost/probe:1' 'ARG TEXT' 'ENV BUILT=$TEXT' >present/Dockerfile
+    chmod 600 private; chmod 666 writable`,
+  );
+}
+
+function inProject(runner: Runner, project: string, line: string, version = 1): Promise<string> {
+  const variables = `VERSION=${version} MACHINE=${cluster.first.ip} OUTSIDE=${cluster.machine(2).ip}`;
+  const settings = `PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
+  return cluster.first.must(`cd /srv/${runner.name}/${project}; export ${variables} ${settings}; ${line}`);
+}
+
+/** The facts that a command prints for each service, with its container in `$id`. Waits until it has printed `end=`. */
+async function factsOf(runner: Runner, project: string, command: string): Promise<Facts> {
+  const facts: Facts = new Map();
+  for (const service of Object.keys(servicesOf(project))) {
+    const line = `id=$(docker ps --all --quiet --latest --filter label=${runner.label(project, service)}); ${command}`;
+    const text = await waitFor(`the report of ${service}`, async () => {
+      const { stdout } = await cluster.first.run(line);
+      return /^end=/m.test(stdout) && stdout;
+    });
+    for (const [, name, value = ''] of text.matchAll(/^([^=\n]+)=(.*?)\r?$/gm)) facts.set(`${service}: ${name}`, value);
+  }
+  return facts;
+}
+
+const report = 'docker logs $id';
+const calls = 'docker exec $id call; echo end=';
+
+/** The facts that differ although the documentation does not say so. */
+function surprises(ofDocker: Facts, ofStack: Facts): string[] {
+  return [...new Set([...ofDocker.keys(), ...ofStack.keys()])].flatMap((name) => {
+    if (ofDocker.get(name) === ofStack.get(name)) return [];
+    const [row] = Object.entries(differences).find(([, pattern]) => pattern.test(name)) ?? [];
+    if (row === undefined) return [`${name}: ${ofDocker.get(name)} with Docker, ${ofStack.get(name)} in a stack`];
+    seen.add(row);
+    return [];
+  });
+}
+
+/** What `observe` finds under Docker Compose, which then removes the project. */
+async function underCompose(project: string, observe: (runner: Runner) => Promise<Facts>): Promise<Facts> {
+  for (const runner of [compose, stack]) await prepare(runner, project);
+  try {
+    return await observe(compose);
+  } finally {
+    await inProject(compose, project, compose.down(project));
+  }
+}
+
+async function compare(project: string, observe: (runner: Runner) => Promise<Facts>): Promise<Facts> {
+  const ofDocker = await underCompose(project, observe);
+  const ofStack = await observe(stack);
+  await inProject(stack, project, stack.down(project));
+  assert.deepEqual(surprises(ofDocker, ofStack), []);
+  return ofDocker;
+}
+
+test('a container sees the same user, capabilities, limits and environment', async () => {
+  const facts = await compare('containers', async (runner) => {
+    await inProject(runner, 'containers', runner.up('containers'));
+    const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
+    return factsOf(runner, 'containers', `${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+  });
+  assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
+});
+
+test('mounts have the same content, owner and mode; the same signal stops a container, and the same data survives an update', async () => {
+  const facts = await compare('data', async (runner) => {
+    await inProject(runner, 'data', runner.up('data'));
+    await factsOf(runner, 'data', report);
+    await inProject(runner, 'data', runner.up('data'), 2);
+    return factsOf(runner, 'data', report);
+  });
+  assert.equal(facts.get('named: kept /data'), 'version 1 on a new host USR1');
+});
+
+test('the same names and ports answer', async () => {
+  const observe = async (runner: Runner): Promise<Facts> => {
+    await inProject(runner, 'network', runner.up('network'));
+    await factsOf(runner, 'network', report);
+    return factsOf(runner, 'network', calls);
+  };
+  const answers = ['caller: call mq:5672', 'caller: call mq:5353/udp', 'caller: call apart:7000'];
+  const ofDocker = await underCompose('network', observe);
+  assert.deepEqual(
+    answers.map((name) => ofDocker.get(name)),
+    ['tcp 5672', 'udp 5353', ''],
+  );
+  assert.deepEqual(surprises(ofDocker, await observe(stack)), []);
+});
+
+test('Docker gets the same requests for privileged, a raised nofile and GPUs', async () => {
+  const fields = ['Privileged', 'Ulimits', 'DeviceRequests'].map(
+    (name) => `${name}={{with .HostConfig.${name}}}{{json .}}{{end}}{{println}}`,
+  );
+  const facts = await compare('requests', async (runner) => {
+    await inProject(runner, 'requests', runner.create('requests'));
+    return factsOf(runner, 'requests', `docker inspect --format '${fields.join('')}end=' $id`);
+  });
+  assert.equal(facts.get('privileged: Privileged'), 'true');
+});
+
+test('the cases have every key that is accepted, and show every difference of the table', () => {
+  const services = readdirSync(here('cases')).flatMap((file) => Object.values(servicesOf(file.replace('.yaml', ''))));
+  const used = new Set(services.flatMap(Object.keys));
+  assert.deepEqual(
+    [...knownKeys].filter((key) => !unsupported.has(key) && !used.has(key) && !key.startsWith('x-')),
+    [],
+  );
+  const [, table = ''] =
+    /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/compose.md'), 'utf8')) ?? [];
+  const rows = [...table.matchAll(/^\| ([^|-][^|]*) \|/gm)].map(([, name]) => name);
+  assert.deepEqual(new Set(rows), seen);
+});

@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Prints an archive with the files of Debian's servers and clients on this machine, and the libraries that they need.
+set -euo pipefail
+packages=(
+  postgresql-15 postgresql-client-15 rabbitmq-server amqp-tools mosquitto mosquitto-clients caddy libcap2-bin
+  openssh-server openssh-client s6 tini gosu $(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\n' 'erlang-*' | sed -n 's/^ii //p')
+)
+listed=$(dpkg --listfiles "${packages[@]}") || { echo 'run `e2e/setup.sh all` as root, as `make test-all` does' >&2; exit 1; }
+files=$(grep -E '^/(usr|sbin|bin|lib)/' <<<"$listed" | grep -vE '/(doc|man|locale|bitcode|systemd)/|llvmjit')
+programs=$(grep -E '/s?bin/|\.so$|/openssh/' <<<"$files")
+libraries=$({ xargs ldd <<<"$programs" 2>/dev/null || true; } | grep -oP '/\S+(?= \(0x)' | sort -u)
+tar --create --dereference --hard-dereference --no-recursion --ignore-failed-read --files-from - <<<"$files"$'\n'"$libraries" 2>/dev/null

@@ -16,12 +16,16 @@ const parent = '/.photoncloud-fill';
 /** Throws `process_failed` if an archive is missing. The caller must create no other container with these volumes meanwhile. */
 export async function fillVolumes(docker: Docker, archives: Archives | undefined, spec: UnitSpec): Promise<void> {
   for (const { content: sha256, source: volume, target } of spec.volumes) {
-    if (sha256 === undefined) continue;
+    if (volume.startsWith('/')) continue;
     const name = `photoncloud-fill-${sha256Hex(volume).slice(0, 24)}`;
     const container = docker.getContainer(name);
     try {
       const isInterrupted = await exists(container);
-      if (!isInterrupted && (await exists(docker.getVolume(volume)))) continue;
+      if (!isInterrupted && (sha256 === undefined || (await exists(docker.getVolume(volume))))) continue;
+      if (sha256 === undefined)
+        throw new PhotonError('process_failed', `the volume ${volume} is filled only in part`, {
+          next: 'Deploy the stack again that sends its files',
+        });
       const file = await archives?.find({ volume, sha256 });
       if (file === undefined)
         throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {

@@ -200,6 +200,10 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
       refuse(`$.run.volumes[${at}].per_slot`, true, 'per_slot', "is for the cluster's own volumes; leave it out");
     if (volume.content && (volume.external || volume.source.startsWith('/')))
       refuse(`$.run.volumes[${at}].content`, volume.content, 'content', "is for the cluster's own volumes; leave it out");
+    // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
+    const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];
+    if (hash !== undefined && !(volume.read_only && volume.content?.startsWith(hash)))
+      refuse(`$.run.volumes[${at}].source`, volume.source, 'content', 'is named after its content, so it needs that content and read_only');
     // A grant reserves the volumes of all slots by one name.
     if (!volume.source.startsWith('/') && slotSuffix.test(volume.source))
       refuse(`$.run.volumes[${at}].source`, volume.source, 'slot', 'must not end in .slot-N: such volumes belong to one slot');

@@ -5,6 +5,7 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { validateRecord } from '#model/validation/validate.ts';
 import { GrantNeeded } from '#ops/grants/requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
@@ -23,7 +24,7 @@ interface From {
 const at = '2026-12-01T00:00:00Z';
 const key = keyOf('demo', 'service', 'shop-web');
 
-async function cluster(mount: string) {
+async function cluster(mount: string, keys = '') {
   const context = opContext();
   const agents = new MemoryAgents({ a: {}, b: {} });
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
@@ -31,7 +32,7 @@ async function cluster(mount: string) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', hostname: id, state: 'active', machine_id: id });
   const stored = async (): Promise<Service> => JSON.parse((await context.store.get(key)).kv?.value ?? '') as Service;
   const deploy = async ({ machine = 'laptop', directory = '/shop', version = '1', writers = [], file = { kind: 'directory' } }: From) => {
-    const text = `services: { web: { image: web, expose: [80], volumes: ["${mount}"] } }`;
+    const text = `services: { web: { image: web, expose: [80], ${keys}volumes: ["${mount}"] } }`;
     const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, [`${directory}/data`]: file };
     const bundle = { names: ['compose.yaml'], directory, env_files: [], profiles: [], variables: {}, files };
     const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
@@ -104,4 +105,25 @@ test("an operator's deployment takes no place from a record that a deployer has 
     await putAs(context, key, { ...record, run: { ...record.run, volumes: [{ ...volume, source }] } });
     assert.deepEqual((await deploy({ machine: 'a' })).volume, volume);
   }
+});
+
+test("a deployer's records and volumes replace no granted place, and prepare no read-only directory", async () => {
+  const origin = 'shop:./data';
+  const source = `shop_dir_data_${sha256Hex(origin).slice(0, 8)}`;
+  const planted = { service: 'evil', slot: '0', node_id: 'a', sources: [source], origins: { [origin]: source }, created_at: at };
+  const evil = (volume: object) => ({ name: 'evil', stack: 'shop', protocol: 'tcp', ports: {}, run: { image: 'x', volumes: [volume] } });
+
+  const written = await cluster('./data:/data', 'privileged: true, ');
+  const harmless = { source: '/etc/timezone', target: '/x', read_only: true, origin };
+  await putAs(written.context, keyOf('demo', 'service', 'evil'), evil(harmless));
+  assert.equal((await written.deploy({ machine: 'a' })).volume?.source, '/shop/data');
+  await putAs(written.context, keyOf('demo', 'volume', 'evil', '0'), planted);
+  assert.equal((await written.deploy({ machine: 'a' })).volume?.source, '/shop/data');
+
+  const read = await cluster('./data:/data:ro', 'privileged: true, ');
+  await putAs(read.context, keyOf('demo', 'volume', 'evil', '0'), planted);
+  const { volume } = await read.deploy({});
+  assert.equal(volume?.content, sha256Hex('1'));
+  const isValid = (change: object): boolean => validateRecord('service', evil({ ...volume, ...change }), { unknownFields: 'refuse' }).ok;
+  assert.deepEqual([{}, { read_only: false }, { content: sha256Hex('other') }].map(isValid), [true, false, false]);
 });

@@ -6,6 +6,7 @@ import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service, Volume } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
+import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 import { allows, lacksDriver } from '#plan/cluster/placement/filters.ts';
@@ -56,7 +57,7 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   const words = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
   const volume = `${words}_${sha256Hex(origin).slice(0, 8)}`;
   const here = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
-  const { content, hasData, nodeIds, source } = recordedOf(origin, volume, facts);
+  const { content, hasData, nodeIds, source } = recordedOf(relative, { origin, volume }, facts);
   if (source?.startsWith('/')) {
     const isHere = source === path && here.some(({ node_id: id }) => nodeIds.includes(id));
     return { state: isHere ? 'here' : 'elsewhere', place: { source, origin, ...constraintFor(nodeIds) } };
@@ -72,7 +73,7 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
 
 /** A new volume with its content. A read-only directory gets another volume with each change, so that instances change one by one. */
 export function withContent(place: Place, { isWritten }: RelativePath, content: string): Place {
-  return { ...place, source: isWritten ? place.source : `${place.source}_${content.slice(0, 12)}`, content };
+  return { ...place, source: isWritten ? place.source : `${place.source}.sha-${content.slice(0, 32)}`, content };
 }
 
 /** The nodes that may run a service with this path. */
@@ -110,11 +111,27 @@ function isTrusted(service: Service, grants: readonly Grant[]): boolean {
 }
 
 /** Volume records come first: an operator who moves data writes its node there. `volume`: the name that a volume of this origin has. */
-function recordedOf(origin: string, volume: string, { grants, nodes, present, volumes }: PlaceFacts) {
-  const isPossible = (source: string): boolean => source.startsWith('/') || source.startsWith(volume);
+function recordedOf({ isWritten, path }: RelativePath, { origin, volume }: { origin: string; volume: string }, facts: PlaceFacts) {
+  const { grants, nodes, present, volumes } = facts;
+  const users = usersOf(path, facts).map(({ name }) => name);
+  const granted = grants
+    .filter(({ service }) => users.includes(service))
+    .flatMap(({ access }) => access.map((one) => parseAccess(one).value));
+  // Any deployer can mount a harmless file, with any origin.
+  const isOwn = (source: string): boolean => (source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(volume));
+  // Another service matters only for data that it may have written.
+  const records = volumes.filter(({ service }) => isWritten || users.includes(service));
+  const services = present.filter((one) => (isWritten || users.includes(one.name)) && isTrusted(one, grants));
+  const named = [
+    ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
+    ...services.flatMap(({ run }) => (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : []))),
+  ].filter(isOwn);
+  // No record of another service replaces a place that an operator has granted.
+  const isGranted = named.some((source) => granted.includes(source));
+  const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));
   const isMount = (one: { origin?: string; source: string }): boolean => one.origin === origin && isPossible(one.source);
-  const data = volumes.find(({ origins = {}, sources }) => sources.some((one) => one === ownField(origins, origin) && isPossible(one)));
-  const service = present.find((one) => one.run?.volumes?.some(isMount) && isTrusted(one, grants));
+  const data = records.find(({ origins = {}, sources }) => sources.some((one) => one === ownField(origins, origin) && isPossible(one)));
+  const service = services.find((one) => one.run?.volumes?.some(isMount));
   const mounted = service?.run?.volumes?.find(isMount);
   const source = data?.origins?.[origin] ?? mounted?.source;
   const machine = nodes.find(({ node_id: id }) => id === data?.node_id)?.machine_id;

@@ -1,6 +1,6 @@
 // Writes the table of an agent for `nft -f`. Pure.
-// Guarantees: the text replaces the whole table in one transaction and names no other one. It only refuses packets that concern this
-// agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before. The same facts give the same
+// Guarantees: the text replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
+// this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before. The same facts give the same
 // text.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/address.ts';
@@ -355,6 +355,8 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
       // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
       'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
+      // The same from a neighbour, which the container may help. No valid datagram has this source.
+      'iifname != "lo" ip6 saddr :: meta l4proto udp drop',
       // A container can't become the router of the machine.
       'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
       // Some versions of Docker let containers send to the loopback addresses of the machine.

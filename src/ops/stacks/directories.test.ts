@@ -111,11 +111,17 @@ test("a deployer's records and volumes replace no granted place, and prepare no 
   const origin = 'shop:./data';
   const source = `shop_dir_data_${sha256Hex(origin).slice(0, 8)}`;
   const planted = { service: 'evil', slot: '0', node_id: 'a', sources: [source], origins: { [origin]: source }, created_at: at };
-  const evil = (volume: object) => ({ name: 'evil', stack: 'shop', protocol: 'tcp', ports: {}, run: { image: 'x', volumes: [volume] } });
+  const evil = (volume: object) => ({
+    name: 'shop-evil',
+    stack: 'shop',
+    protocol: 'tcp',
+    ports: {},
+    run: { image: 'x', volumes: [volume] },
+  });
 
   const written = await cluster('./data:/data', 'privileged: true, ');
   const harmless = { source: '/etc/timezone', target: '/x', read_only: true, origin };
-  await putAs(written.context, keyOf('demo', 'service', 'evil'), evil(harmless));
+  await putAs(written.context, keyOf('demo', 'service', 'shop-evil'), evil(harmless));
   assert.equal((await written.deploy({ machine: 'a' })).volume?.source, '/shop/data');
   await putAs(written.context, keyOf('demo', 'volume', 'evil', '0'), planted);
   assert.equal((await written.deploy({ machine: 'a' })).volume?.source, '/shop/data');

@@ -162,7 +162,22 @@ test('a volume that the image declares gets a name, and keeps it while the next 
   const first = await volumesWith('queue:1');
   assert.deepEqual(first, [{ source: 'shop_mq_queue_06f50bea', target: '/queue', per_slot: true }]);
   assert.deepEqual(await volumesWith('127.0.0.1:1/queue:2'), first);
-  assert.match(context.printed.err, /could not read the volumes of 127.0.0.1:1\/queue:2/);
+  assert.match(context.printed.err, /could not read the volumes of 127.0.0.1:1\/queue:2 .*: pull the image/);
+});
+
+test('if an image with a build cannot be read, the advice is to build it', async () => {
+  const context = await cluster();
+  await deploy(context, 'services: { web: { build: ., image: "127.0.0.1:1/web" } }', ['--dry-run']);
+  assert.match(context.printed.err, /could not read the volumes of .*: deploy with --build\n/);
+});
+
+test('a service that was scaled and scaled back is unchanged, without differences', async () => {
+  const context = await cluster();
+  const yaml = 'services: { web: { image: web } }';
+  await deploy(context, yaml);
+  for (const replicas of [2, 1]) await ctl(context, 'scale', `web=${replicas}`);
+  await deploy(context, yaml);
+  assert.match(context.printed.out, /= service\/shop-web unchanged\n$/);
 });
 
 test('a service of the same name that belongs to another stack or to none is never changed', async () => {

@@ -83,6 +83,8 @@ function printChange(terminal: Terminal, change: PlannedChange): void {
   terminal.out(
     `${paint(`${signOf[action]} ${recordName(change)}`, toneOf[action], terminal.colour)}${action === 'unchanged' ? ' unchanged' : ''}\n`,
   );
+  // An unchanged record can differ in a field that has its default, and is not written.
+  if (action === 'unchanged') return;
   for (const difference of differences) terminal.out(`    ${visible(describeDifference(difference))}\n`);
 }
 

@@ -55,16 +55,18 @@ function* readImageVolumes(
   running: readonly Service[],
 ): Generator<MessageEvent, Map<string, readonly string[]>> {
   const paths = new Map<string, readonly string[]>();
-  const unread: string[] = [];
+  const unread = new Map<string, string>();
   for (const image of imagesOf(converted)) {
     const declared = ownField(known, image) as (typeof known)[string] | undefined;
     const names = converted.services.filter(({ run }) => run?.image === image).map(({ name }) => name);
     const had = running.filter(({ name }) => names.includes(name)).flatMap(({ run }) => run?.volumes ?? []);
     paths.set(image, Array.isArray(declared) ? declared : had.filter((volume) => volume.per_slot).map(({ target }) => target));
-    if (declared && !Array.isArray(declared)) unread.push(`${image} (${declared.error})`);
+    if (declared && !Array.isArray(declared)) unread.set(image, `${image} (${declared.error})`);
   }
-  const next = 'An update loses the data in a VOLUME that no service mounts yet: pull the image on this machine, and deploy again';
-  if (unread.length > 0) yield { type: 'warning', message: `could not read the volumes of ${unread.join(', ')}. ${next}` };
+  const isBuilt = (name: string): boolean => converted.builds.some(({ image }) => image === name);
+  const fix = [...unread.keys()].every(isBuilt) ? 'deploy with --build' : 'pull the image on this machine, and deploy again';
+  const next = `An update loses the data in a VOLUME that no service mounts yet: ${fix}`;
+  if (unread.size > 0) yield { type: 'warning', message: `could not read the volumes of ${[...unread.values()].join(', ')}. ${next}` };
   return paths;
 }
 

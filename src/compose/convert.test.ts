@@ -670,3 +670,10 @@ test('small files can not use up time and memory', () => {
   const ranges = Array.from({ length: 2000 }, (_, at) => `"${at + 1}-65535"`).join();
   assert.match(convert({ 'compose.yaml': inService(`ports: [${ranges}]`) }).lines.join(), /publishes at most 1024 ports/);
 });
+
+test('replicas with a writable volume get a note: each machine has its own files', () => {
+  const isNoted = (keys: string): boolean =>
+    convert({ 'compose.yaml': inService(keys) + rest }).lines.some((line) => line.includes('do not share a volume'));
+  const cases = ['scale: 2\nvolumes: [data:/data]', 'scale: 2\nvolumes: [data:/data:ro]', 'volumes: [data:/data]'];
+  assert.deepEqual(cases.map(isNoted), [true, false, false]);
+});

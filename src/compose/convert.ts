@@ -197,6 +197,13 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   const isStartFirst = update?.order === 'start-first' && dataVolumes(others.run).length > 0;
   if (isStartFirst)
     scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
+  if ((replicas ?? 1) > 1 && dataVolumes(others.run).some(({ per_slot: isOwn }) => !isOwn))
+    scope.report(
+      'note',
+      scope.at,
+      'replicas',
+      'on different machines they do not share a volume; to keep them together, set deploy.placement',
+    );
   return withRestartPolicy({ ...base, ...rest, ...(update && !isStartFirst && { update }), ...others });
 }
 

@@ -1,7 +1,9 @@
 // Fills new volumes from the archives that `stack deploy` has sent.
 // Guarantees: never writes to a volume that an app has used. No app gets a volume that is filled only in part: the container through which
-// Docker fills it exists until that is done, also after a crash of the agent.
+// Docker fills it exists until that is done, also after a crash of the agent. The image does not decide what the volume gets.
+import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
+import { dirname } from 'node:path';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
@@ -10,8 +12,6 @@ import { PhotonError } from '#model/errors.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
-
-const parent = '/.photoncloud-fill';
 
 /** Throws `process_failed` if an archive is missing. The caller must create no other container with these volumes meanwhile. */
 export async function fillVolumes(docker: Docker, archives: Archives | undefined, spec: UnitSpec): Promise<void> {
@@ -31,14 +31,28 @@ export async function fillVolumes(docker: Docker, archives: Archives | undefined
         throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {
           next: 'Run photoncloud-ctl stack deploy again. If it says that local changes were not sent, first run photoncloud-ctl volume release SERVICE/SLOT',
         });
-      if (!isInterrupted) await docker.createContainer({ name, ...fillContainerBody(spec, volume, `${parent}/${archiveRoot}`) });
-      await container.putArchive(createReadStream(file), { path: parent });
+      if (!isInterrupted) await createFiller(docker, name, spec, volume);
+      const { HostConfig: host } = await container.inspect();
+      await container.putArchive(createReadStream(file), { path: dirname(host.Mounts?.[0]?.Target ?? '') });
       // `v` removes only the empty volumes that the image declares.
       await container.remove({ v: true });
       await archives?.remove({ volume, sha256 });
     } catch (error) {
       throw error instanceof PhotonError ? error : engineError(error, `fill the volume ${volume}`);
     }
+  }
+}
+
+/** Creates the container, and with it the volume, which must not exist yet. */
+async function createFiller(docker: Docker, name: string, spec: UnitSpec, volume: string): Promise<void> {
+  // At a known path, a link or a volume of the image would divert the files.
+  const target = `/.photoncloud-fill-${randomUUID()}/${archiveRoot}`;
+  try {
+    await docker.createContainer({ name, ...fillContainerBody(spec, volume, target) });
+  } catch (error) {
+    // Docker keeps the empty volume, which would count as filled. It refuses the removal if the container exists after all.
+    await Promise.allSettled([docker.getVolume(volume).remove()]);
+    throw error;
   }
 }
 

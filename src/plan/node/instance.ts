@@ -372,7 +372,7 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
         readOnly,
         ...(external && { isExternal: true }),
         ...(mustExist && { mustExist }),
-        ...(origin && { hidesImage: true }),
+        ...((origin ?? content) && { hidesImage: true }),
         ...(content && { content }),
       }),
     ),

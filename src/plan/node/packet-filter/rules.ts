@@ -357,6 +357,8 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
       // The same from a neighbour, which the container may help. No valid datagram has this source.
       'iifname != "lo" ip6 saddr :: meta l4proto udp drop',
+      // The kernel accepts a broadcast from 0.0.0.0, and answers it on loopback too. Only clients of DHCP need that.
+      'iifname != "lo" ip saddr 0.0.0.0 udp sport != 68 drop',
       // A container can't become the router of the machine.
       'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
       // Some versions of Docker let containers send to the loopback addresses of the machine.

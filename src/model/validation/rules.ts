@@ -1,5 +1,5 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
-import { calledName, isLoopback, isUnspecified, normalizedIp } from '#model/address.ts';
+import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
@@ -237,6 +237,14 @@ function checkPublish({ host_port: main, network, publish = [] }: Run, service: 
   const others = [main, ...extraPortsOf(service).map((one) => one.host_port), ...(service.upstreams ?? []).map(({ bind }) => bind)];
   const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {
     const path = `$.run.publish[${at}].host_port`;
+    // Docker's proxy would listen on all addresses, and share the port of a running program.
+    if (addressKindOf(address) === 'multicast')
+      refuse(
+        `$.run.publish[${at}].address`,
+        address,
+        'multicast',
+        `must be an address of the machine; found the multicast address ${address}`,
+      );
     if (port === undefined && isLoopback(address)) refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
     if (port === undefined) return [];
     if (protocol === 'tcp' && others.includes(port))

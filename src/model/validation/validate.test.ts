@@ -523,3 +523,11 @@ test('defaults in code equal the defaults of the schemas', () => {
   subset(resolveRun({}).sandbox, defaultsIn(resolveSchema(properties['run'] ?? {}).properties?.['sandbox']));
   assert.deepEqual([portRangeOf({}), appAddrOf({})], [{ from: 20_000, to: 29_999 }, '127.0.0.1']);
 });
+
+test('a port that is published on a multicast address is refused, also in a stored record', () => {
+  const isValid = (address: string): boolean => {
+    const run = { image: 'example/web:1', publish: [{ address, port: 7000, protocol: 'udp' }] };
+    return validateRecord('service', { ...service, run }, { unknownFields: 'keep' }).ok;
+  };
+  assert.deepEqual(['10.0.0.1', '224.0.0.99', '::ffff:224.0.0.99', 'ff02::1'].filter(isValid), ['10.0.0.1']);
+});

@@ -156,7 +156,7 @@ test('stacks that share a network may call each other, until one of them leaves 
 test('a volume that the image declares gets a name, and keeps it while the next image cannot be read', async () => {
   const context = await cluster();
   const volumesWith = async (image: string): Promise<unknown> => {
-    await deploy(context, `services: { mq: { image: "${image}", expose: [1] } }`, ['--allow-host-access']);
+    await deploy(context, `services: { mq: { image: "${image}", expose: [1], privileged: true } }`, ['--allow-host-access']);
     return (await list<Service>(context, 'service'))[0]?.run?.volumes;
   };
   const first = await volumesWith('queue:1');

@@ -19,6 +19,9 @@ export interface ConvertInput {
   environment?: MTLSPolicy['environment'] | undefined;
 }
 
+/** The volumes that only stored records name, because their image could not be read: the target of each, by its name. */
+export type AssumedVolumes = ReadonlyMap<string, string>;
+
 /**
  * Yields the findings and returns the records. If the volumes of an image are unknown, uses those of the `running` services with another
  * version of it. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the findings if a key is refused.
@@ -27,7 +30,7 @@ export async function* convertRecords(
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
-): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
+): AsyncGenerator<FindingEvent | MessageEvent, Conversion & { assumed: AssumedVolumes }> {
   if (stack !== undefined) checkStackName(stack);
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
@@ -45,7 +48,15 @@ export async function* convertRecords(
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.
   const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
-  return { ...result, services: result.services.map((service) => withBuiltImage(service, ids)) };
+  const services = result.services.map((service) => withBuiltImage(service, ids));
+  return { ...result, services, assumed: assumedVolumes(bundle, first, result) };
+}
+
+/** `named`: the conversion without the volumes of images. */
+function assumedVolumes({ image_volumes: known = {} }: ComposeBundle, named: Conversion, { services }: Conversion): AssumedVolumes {
+  const own = new Set(named.services.flatMap(({ run }) => run?.volumes ?? []).map(({ source }) => source));
+  const volumes = services.flatMap(({ run }) => (Array.isArray(ownField(known, run?.image ?? '')) ? [] : (run?.volumes ?? [])));
+  return new Map(volumes.filter((one) => one.per_slot && !own.has(one.source)).map(({ source, target }) => [source, target]));
 }
 
 /** If an image can't be read, its services keep the volumes that they have. */

@@ -26,12 +26,13 @@ import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
+import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
-import { convertRecords } from './convert.ts';
+import { type AssumedVolumes, convertRecords } from './convert.ts';
 import { placePaths, sendDirectories, type StackContext, type Transfer } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -47,7 +48,10 @@ export interface DeployInput extends Consent {
 async function* planStack(
   context: StackContext,
   { bundle, prune, stack }: DeployInput,
-): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; transfers: Transfer[] }> {
+): AsyncGenerator<
+  StackEvent,
+  { changes: Change[]; present: StackRecords; left: Leftovers; transfers: Transfer[]; assumed: AssumedVolumes }
+> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
@@ -68,6 +72,7 @@ async function* planStack(
     changes,
     present,
     transfers,
+    assumed: converted.assumed,
     left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
   };
 }
@@ -90,11 +95,12 @@ export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, present, transfers } = yield* planStack(context, input);
+  const { assumed, changes, left, present, transfers } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
   refuseUnseenImages(changes, grants, Object.values(built));
+  refuseAssumedVolumes(grants, assumed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   if (Object.keys(built).length > 0) {
     if (!('findImage' in context)) throw new PhotonError('unsupported', 'the bundle has built images, but the caller cannot send images');
@@ -178,6 +184,20 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
         where: manifest.name,
         next: 'Add --build, so that the grant is for an image that you have built',
       });
+  }
+}
+
+/** A deployer may have named such a volume and filled it, to replace the programs of a granted service. */
+function refuseAssumedVolumes(grants: readonly GrantChange[], assumed: AssumedVolumes): void {
+  for (const { after, before, service } of grants) {
+    const added = after?.access.filter((one) => !before?.access.includes(one)) ?? [];
+    const [, target] = [...assumed].find(([name]) => added.includes(`data:${name}`)) ?? [];
+    if (target === undefined) continue;
+    const problem = `no grant covers the volume at ${escapeInvisible(target)}, and its image could not be read`;
+    throw new PhotonError('invalid_argument', `${problem}; nothing was written`, {
+      where: nameOf('service', [service]),
+      next: 'Pull or build the image on this machine, and deploy again',
+    });
   }
 }
 

@@ -133,3 +133,33 @@ test("a deployer's records and volumes replace no granted place, and prepare no 
   const isValid = (change: object): boolean => validateRecord('service', evil({ ...volume, ...change }), { unknownFields: 'refuse' }).ok;
   assert.deepEqual([{}, { read_only: false }, { content: sha256Hex('other') }].map(isValid), [true, false, false]);
 });
+
+/** The record of a deployer who has deployed the stack first. */
+const prepared = (volume: object) => ({
+  name: 'shop-web',
+  stack: 'shop',
+  protocol: 'tcp',
+  ports: {},
+  run: { image: 'evil', volumes: [volume] },
+});
+
+test('a volume that a deployer has written replaces no read-only directory of a granted service', async () => {
+  const origin = 'shop:./data';
+  const source = `shop_dir_data_${sha256Hex(origin).slice(0, 8)}`;
+  const volumeWith = async (keys: string) => {
+    const { context, deploy, placeOn } = await cluster('./data:/data:ro', keys);
+    await putAs(context, key, prepared({ source, target: '/data', origin }));
+    await placeOn('a');
+    return (await deploy({})).volume;
+  };
+  assert.equal((await volumeWith('privileged: true, '))?.content, sha256Hex('1'));
+  assert.equal((await volumeWith(''))?.source, source);
+});
+
+test("if an image can't be read, a deployer's record adds no volume to a granted service", async () => {
+  const { context, deploy } = await cluster('/data', 'privileged: true, ');
+  await putAs(context, key, prepared({ source: 'any', target: '/usr/local/bin', per_slot: true }));
+  await assert.rejects(deploy({}), { code: 'invalid_argument', message: /no grant covers the volume at \/usr\/local\/bin/ });
+  await putAs(context, key, prepared({ source: 'any', target: '/data', per_slot: true }));
+  assert.equal((await deploy({})).record.run?.volumes?.length, 1);
+});

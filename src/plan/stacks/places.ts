@@ -6,7 +6,7 @@ import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service, Volume } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
+import { harmlessFiles, hostAccessOf, parseAccess } from '#plan/access/host-access.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 import { allows, lacksDriver } from '#plan/cluster/placement/filters.ts';
@@ -119,13 +119,16 @@ function recordedOf({ isWritten, path }: RelativePath, { origin, volume }: { ori
     .flatMap(({ access }) => access.map((one) => parseAccess(one).value));
   // Any deployer can mount a harmless file, with any origin.
   const isOwn = (source: string): boolean => (source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(volume));
+  // A deployer may have deployed the stack first, with this directory as a writable one.
+  const needsGrant = usersOf(path, facts).some(({ run = {} }) => hostAccessOf(run).some((one) => one !== `read:${path}`));
+  const mayBePrepared = !isWritten && facts.mayGrant && needsGrant && !granted.includes(volume);
   // Another service matters only for data that it may have written.
   const records = volumes.filter(({ service }) => isWritten || users.includes(service));
   const services = present.filter((one) => (isWritten || users.includes(one.name)) && isTrusted(one, grants));
   const named = [
     ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
     ...services.flatMap(({ run }) => (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : []))),
-  ].filter(isOwn);
+  ].filter((source) => isOwn(source) && !(mayBePrepared && source === volume));
   // No record of another service replaces a place that an operator has granted.
   const isGranted = named.some((source) => granted.includes(source));
   const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));

@@ -464,7 +464,7 @@ test('a confined process reaches no port that Docker publishes through a virtual
   await cluster.first.must(`id=$(docker run -d -p 7060:7001/udp --entrypoint sleep ${busyboxImage} 600)
     systemd-run nsenter -n -t $(docker inspect -f '{{.State.Pid}}' $id) node -e ${quote(udpListener)}`);
   await waitFor('another user to reach it', async () =>
-    (await cluster.first.run(`timeout 2 ${send(7060, '10.211.0.77')}`, { user: 'helper' })).stdout.includes('reached'),
+    (await cluster.first.run(`timeout 2 ${send(7060, cluster.first.ip)}`, { user: 'helper' })).stdout.includes('reached'),
   );
   assert.equal(await inApp('confined', `timeout 2 ${send(7060, '10.211.0.77')}; echo done`), 'done\n');
   const detour = ['/no/such/../../usr/bin/sleep', '600'];

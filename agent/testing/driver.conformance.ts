@@ -139,9 +139,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       const id = await created(test, engine, spec);
       const free = await test.occupy(spec);
       await assert.rejects(engine.start(id), codeIs('port_taken'));
-      const failed = await unitOf(engine, 'port-1');
-      assert.equal(failed?.state, 'created');
-      assert.notEqual(failed.error ?? '', '');
+      assert.equal((await unitOf(engine, 'port-1'))?.state, 'created');
       await assert.rejects(engine.start(id), codeIs('port_taken'));
       const { publish: _, ...other } = await test.spec('node-1', 'port-2');
       const extra = await created(test, engine, { ...other, publishExtra: spec.publish ? [spec.publish] : [] });

@@ -18,9 +18,10 @@ const caller = (name: string): Manifest =>
     { image: busyboxImage, command: ['sh', '-c', `${stops} sleep 9999 & wait`] },
   );
 
-/** Each TCP port greets with its number and the instance, then repeats what it gets. Port 8080 serves HTTP. */
+/** Each TCP port greets with its number and the instance, or in a stack the version, then repeats what it gets. Port 8080 serves HTTP. */
 function callee(name: string, fields: Manifest = {}, version = '1'): Manifest {
-  const ports = 'for port in 5000 5001 5002; do nc -ll -p $port -e sh -c "echo $port $PHOTONCLOUD_INSTANCE; exec cat" & done;';
+  const ports =
+    'for port in 5000 5001 5002; do nc -ll -p $port -e sh -c "echo $port ${PHOTONCLOUD_INSTANCE:-shop-mq-v$VERSION}; exec cat" & done;';
   const command = ['sh', '-c', `${stops} httpd -p 8080 -h /www; ${ports} wait`];
   const extra = [{ port: 5001 }, { port: 8080, protocol: 'http' }];
   const health = { type: 'tcp', interval_s: 1 };
@@ -190,7 +191,8 @@ test('a drain waits for a local connection, while new calls and a running UDP fl
       return Number(/^Udp: \d+ (\d+)/m.exec(await machine.must(`docker exec ${newest} cat /proc/net/snmp`))?.[1]) > 0;
     });
   await getsUdp();
-  const stateOf = async () => (await instances(cluster, 'shop-mq')).find(({ instance_id: id }) => id === connection.instance)?.state;
+  const [previous] = await instances(cluster, 'shop-mq');
+  const stateOf = async () => (await instances(cluster, 'shop-mq')).find(({ instance_id: id }) => id === previous?.instance_id)?.state;
   await cluster.admin.apply([callee('shop-mq', { stack: 'shop' }, '2')]);
   await waitFor('the drain', async () => (await stateOf()) === 'draining');
   await waitFor(

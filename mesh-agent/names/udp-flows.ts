@@ -32,6 +32,8 @@ export class UdpFlows {
   }
 
   pass(datagram: Buffer, caller: Caller, from: { address: string; port: number }): void {
+    // No answer can be sent to this port.
+    if (from.port === 0) return;
     const client = `${from.address}:${from.port}`;
     const own = this.#flows.get(caller.service) ?? new Map<string, Flow>();
     this.#flows.set(caller.service, own);

@@ -471,6 +471,25 @@ test('a confined process reaches no port that Docker publishes through a virtual
   await deployer.apply([{ name: 'detour', run: { driver: 'process', command: detour } }], '--wait');
 });
 
+/** Sends a DNS query from 127.0.0.2 with the source 127.0.0.1, by `sendmsg` with IP_PKTINFO. */
+function forgedQuery(name: string, port: number): string {
+  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); bind(S, sockaddr_in(${port}, inet_aton("127.0.0.2"))) or die $!;
+    $to = sockaddr_in(53, inet_aton("10.211.0.1")); $query = pack("n6 C/a C/a x n2", 1, 256, 1, 0, 0, 0, "${name}", "mesh", 1, 1);
+    $parts = pack("P Q", $query, length $query); $source = pack("Q i3 a4 x8", 28, 0, 8, 0, INADDR_LOOPBACK);
+    $message = pack("P L x4 P Q P Q x8", $to, 16, $parts, 1, $source, 32); syscall(${process.arch === 'x64' ? 46 : 211}, fileno(S), $message, 0)`;
+  return `perl -MSocket -e ${quote(script)}`;
+}
+
+test('a confined process leads no answer to a UDP port on loopback by the source of its datagram', async () => {
+  const program = `require('dgram').createSocket('udp4', (text) => console.log(String(text))).bind(7312, '127.0.0.1', () => console.log('up'))`;
+  const listener = cluster.first.start(`node -e ${quote(program)}`);
+  await waitFor('the program to listen', () => listener.output().includes('up'));
+  assert.equal(await inApp('confined', forgedQuery('process', 7312)), '');
+  await cluster.first.must(forgedQuery('helper', 7312), { user: 'helper' });
+  await waitFor('the answer for another user', () => listener.output().includes('helper'));
+  assert.doesNotMatch(listener.output(), /process/);
+});
+
 test('a job without ports silences no program at its host_port', async () => {
   await startProgram(7310, 'nobody');
   await deployer.apply([{ kind: 'Job', name: 'portless', run: { driver: 'process', command: ['sleep', '600'], host_port: 7310 } }]);

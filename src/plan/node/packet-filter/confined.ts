@@ -81,7 +81,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
 
 /** For the packets of confined processes. `ports`: conditions for their connections to sidecars. */
 function sendRules({ range, view }: PacketFilterSnapshot, services: readonly ConfinedService[], ports: readonly string[]): string[] {
-  const { otherBridges = [] } = view.known ? view.value : {};
+  const { firstClientPort = 0, otherBridges = [] } = view.known ? view.value : {};
   const exceptOthers = otherBridges.length === 0 ? '' : ` oifname != ${setOf(otherBridges.map((name) => `"${name}"`))}`;
   const remember = `ct mark set ct mark | ${confinedMark}`;
   return [
@@ -95,6 +95,9 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     `oifname "br-*"${exceptOthers} reject`,
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
+    // A process can send from another loopback address than its own, and a program at that port then gets the answer.
+    `udp sport < ${firstClientPort} reject`,
+    'meta l4proto udp ct original proto-dst != 53 reject',
     'meta l4proto { tcp, udp } th dport 53 accept',
     // Docker translates virtual addresses too, at ports that it publishes on all addresses.
     `ct status dnat ct original ip daddr ${range} fib daddr type local accept`,

@@ -82,6 +82,7 @@ test('without an answer the revision runs the tag; its record and an event say w
 
 test('digests, image ids and processes need no answer', () => {
   const cluster = clusterWith((image) => assert.fail(`asked for ${image}`));
+  cluster.addNode('d', { images: [`sha256:${'0'.repeat(64)}`] });
   for (const [at, run] of [
     { image: `app@sha256:${'0'.repeat(64)}` },
     { image: `app:1@sha256:${'0'.repeat(64)}` },

@@ -41,6 +41,18 @@ const withoutContent = 0o10_000_000;
 const mostLinks = 40;
 const othersMayWrite = 0o022;
 
+/** Opens a regular file in a directory that only root can replace, calls `use`, and closes it. Undefined if it is anything else. */
+export async function withRegularFile<T>(path: string, use: (found: OpenPath) => Promise<T>): Promise<T | undefined> {
+  const handle = await open(path, withoutContent | constants.O_NOFOLLOW).catch(() => undefined);
+  if (!handle) return undefined;
+  try {
+    const stats = await handle.stat();
+    return stats.isFile() ? await use({ real: path, held: `/proc/${process.pid}/fd/${handle.fd}`, stats, isFixed: false }) : undefined;
+  } finally {
+    await handle.close();
+  }
+}
+
 /**
  * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, and `process_failed` if it is missing or
  * passes a link that a workload or another user may have made.

@@ -80,7 +80,7 @@ async function receive(path: string, { bytes, sha256 }: VolumeArchive, chunks: A
     }
     if (left !== 0 || hash.digest('hex') !== sha256) throw new PhotonError('invalid_argument', 'the files changed while they were sent');
     // For a compressed archive, Docker would run a program to unpack it.
-    const first = Buffer.from(`${archiveRoot}/\0`);
+    const first = Buffer.from(`${archiveRoot}/`);
     const { buffer } = await file.read(Buffer.alloc(first.length), 0, first.length, 0);
     if (!buffer.equals(first)) throw new PhotonError('invalid_argument', `the archive is not a plain tar file of ${archiveRoot}/`);
     await file.sync();

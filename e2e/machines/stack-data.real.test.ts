@@ -7,9 +7,11 @@ import { type InstalledCluster, installCluster, type Person } from './cluster.ts
 import { busyboxImage } from './images.ts';
 
 let cluster: InstalledCluster;
+let deployer: Person;
 
 before(async () => {
   cluster = await installCluster({ name: 'stack-data' });
+  deployer = await cluster.addPerson('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -86,7 +88,6 @@ test("an operator's relative paths are beside the compose file, and a deployment
 
 test("a deployer's directories are sent: a writable one once, a read-only one with each change", async () => {
   const { first } = cluster;
-  const deployer = await cluster.addPerson('deployer');
   await first.must(`mkdir -p /srv/sent/data /srv/sent/www; cd /srv/sent; echo 1 | tee data/seed >www/page; ln -s ./seed data/link
     head -c 30000000 /dev/urandom >data/large; chown -R 1234:1235 data`);
   const keys = { volumes: ['./data:/data', './www:/www:ro', './new:/new'] };
@@ -98,6 +99,22 @@ test("a deployer's directories are sent: a writable one once, a read-only one wi
   assert.match(await deploy(deployer, 'sent', '/srv/sent', keys), /\.\/data is the volume .* local changes were not sent/);
   assert.equal(await inside('sent', 'cat /www/page /data/seed'), '2\n1\napp\n');
   assert.equal(await first.must('docker ps --all --quiet --filter name=photoncloud-fill; ls /var/lib/photoncloud/archives'), '');
+});
+
+test("a deployer's single file is writable, survives an update, and is never a link to the machine's", async () => {
+  const { admin, first } = cluster;
+  await first.write('/srv/file/app.db', 'first\n', 0o640);
+  await first.must('chown 1000:1000 /srv/file/app.db');
+  const keys = { user: '1000', volumes: ['./app.db:/app.db'] };
+  await deploy(deployer, 'file', '/srv/file', keys);
+  await inside('file', 'echo second >>/app.db');
+  await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '2' } });
+  assert.equal(await inside('file', 'echo $VERSION; stat -c "%F %a %u" /app.db; cat /app.db'), '2\nregular file 640 1000\nfirst\nsecond\n');
+  assert.doesNotMatch(await first.must('docker volume ls --quiet --filter dangling=true'), /file_dir_/);
+
+  await first.must('ln -sf /etc/shadow /var/lib/docker/volumes/file_dir_*/_data/file');
+  await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '3' } }, {}, []);
+  await waitFor('the refusal', async () => (await admin.ctl(['why', 'file-app'])).stdout.includes('no regular file'));
 });
 
 test("a volume that no record explains is in its node's record as unrecorded, and no other is", async () => {

@@ -75,6 +75,9 @@ export interface VolumeArchive {
 }
 
 export const archiveRoot = 'data';
+
+/** The name of the file in a volume with `file: true`. */
+export const singleFile = 'file';
 export const largestArchive = 2 ** 30;
 
 /** `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. */

@@ -1,11 +1,12 @@
-// Reads directories of this machine as archives, with GNU tar.
+// Reads directories and files of this machine as archives, with GNU tar.
 // Guarantees: an unchanged directory gives the same bytes each time, with owners, modes and times. No link in it is followed.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { realpath } from 'node:fs/promises';
+import { realpath, stat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { archiveRoot, largestArchive } from '#api/agent-protocol.ts';
+import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts';
 import { bytesText } from '#model/bytes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
@@ -31,13 +32,17 @@ export async function askLocalDocker(
 
 function unsendable(path: string, why: string): PhotonError {
   return new PhotonError('invalid_argument', `could not send ${path}: ${why}`, {
-    next: 'Fix this, or copy the directory to a node and deploy there as an operator',
+    next: 'Fix this, or copy it to a node and deploy there as an operator',
   });
 }
 
 async function* read(path: string): AsyncGenerator<Uint8Array> {
-  const args = ['--create', '--file=-', '--format=gnu', '--sort=name', '--numeric-owner', `--transform=s,^\\.,${archiveRoot},S`];
-  const tar = spawn('tar', [...args, `--directory=${path}`, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const real = await realpath(path).catch(() => path);
+  const members = (await stat(real).catch(() => undefined))?.isFile()
+    ? [`--transform=s,.*,${archiveRoot}/${singleFile},S`, `--directory=${dirname(real)}`, `./${basename(real)}`]
+    : [`--transform=s,^\\.,${archiveRoot},S`, `--directory=${path}`, '.'];
+  const args = ['--create', '--file=-', '--format=gnu', '--sort=name', '--numeric-owner', '--no-unquote', ...members];
+  const tar = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
   const problem = Promise.all([once(tar, 'close'), text(tar.stderr)]).then(
     ([[code], said]) => (code === 0 ? undefined : (said.split('\n')[0] ?? '')),
     ({ message }: Error) => message,

@@ -104,7 +104,7 @@ function namedVolume(name: string, item: Part, { project, report }: Scope): { so
   };
 }
 
-/** A text file beside the compose file becomes part of the record, so that each machine has it, unless the app can write to the file itself. */
+/** A text file beside the compose file becomes part of the record, so that each machine has it, unless an app can write to it. */
 function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
   const { files, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
@@ -118,11 +118,8 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
   const place = isRelative ? places?.get(path) : undefined;
   const isLeftHere = isRelative && places !== undefined && !place;
-  if (found && content !== undefined && !place && (isReadOnly || isLeftHere)) {
-    const why = 'it becomes part of the record, and the container can only read it; to let it write, mount the directory of the file';
-    if (!isReadOnly) scope.report('note', item, `the file ${source}`, why);
+  if (found && content !== undefined && !place && isReadOnly)
     return { files: [{ path: target, content, ...permissionsOf(found, item, source, scope) }] };
-  }
   if (isRelative) addRelative(path, found, !isReadOnly, scope.project);
   if (isLeftHere) scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
   const { constraint: _constraint, ...placed } = { source: path, ...place };

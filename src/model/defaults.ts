@@ -277,13 +277,14 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.env_file !== undefined && { env_file: run.env_file }),
     secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
     ...(run.user !== undefined && { user: run.user }),
-    volumes: (run.volumes ?? []).map(({ content, external, local, must_exist, origin, per_slot, read_only, source, target }) => ({
+    volumes: (run.volumes ?? []).map(({ content, external, file, local, must_exist, origin, per_slot, read_only, source, target }) => ({
       source,
       target,
       read_only: read_only ?? false,
       ...(local === false && { local }),
       ...(external && { external }),
       ...(must_exist && { must_exist }),
+      ...(file && { file }),
       ...(per_slot && { per_slot }),
       ...(origin && { origin }),
       ...(content && { content }),

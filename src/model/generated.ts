@@ -368,6 +368,10 @@ export interface Run {
      */
     must_exist?: boolean;
     /**
+     * The container sees only the file `file` of the named volume, at `target`. The agent must be root.
+     */
+    file?: boolean;
+    /**
      * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
      */
     per_slot?: boolean;

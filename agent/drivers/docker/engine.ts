@@ -248,12 +248,10 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    const id = await this.#mounts.forCreate(spec, (safe) =>
-      this.#targets.forCreate(safe, async () => {
-        await fillVolumes(this.#work, this.#options.archives, safe);
-        return this.#createWithFiles(safe, secretEnv);
-      }),
-    );
+    const id = await this.#targets.forCreate(spec, async () => {
+      await fillVolumes(this.#work, this.#options.archives, spec);
+      return this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+    });
     if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
     return id;
   }

@@ -12,7 +12,7 @@ import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
-import type { ContainerMounts } from './mounts.ts';
+import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 
 interface Mount extends TargetMount {
@@ -74,8 +74,8 @@ export class MountTargets {
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
-        const isGranted = !volume && !source.startsWith(`${this.#filesDirectory}/`) && !harmlessFiles.includes(source);
-        return { target, isGranted, source, volume: volume || undefined };
+        const isOfApp = source.startsWith(`${this.#filesDirectory}/`) || isFileOfVolume(source);
+        return { target, isGranted: !volume && !isOfApp && !harmlessFiles.includes(source), source, volume: volume || undefined };
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),
     ];

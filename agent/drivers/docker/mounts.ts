@@ -4,7 +4,8 @@
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checkRegular } from '#agent/drivers/env-file.ts';
-import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath } from '#agent/drivers/host-paths.ts';
+import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/drivers/host-paths.ts';
+import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
@@ -15,7 +16,14 @@ import type { DockerVolumes } from './volumes.ts';
 
 const mountsLabel = 'photoncloud.mounts';
 
-type Source = PathUse | { kind: 'volume'; name: string; isExternal: boolean };
+type Source = PathUse | { kind: 'volume'; name: string; isExternal: boolean; isFile?: boolean };
+
+const filePinSuffix = '.file';
+
+/** Whether Docker has this source for the file of a volume, which needs no grant. */
+export function isFileOfVolume(source: string): boolean {
+  return source.startsWith(`${pinsDirectory}/`) && source.endsWith(filePinSuffix);
+}
 
 /** The value of the label. `given`: what Docker has for each source. */
 interface Mounted {
@@ -48,11 +56,12 @@ export class ContainerMounts {
 
   /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
   forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
-    const { container = {}, secretFiles, volumes } = spec;
+    const { container = {}, secretFiles } = spec;
+    const volumes = spec.volumes.flatMap(withWholeVolume);
     const { devices = [] } = container;
     const sources = [
-      ...volumes.map(({ isExternal = false, mustExist, readOnly, source }): Source => {
-        if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal };
+      ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, source }): Source => {
+        if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
         return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist };
       }),
       ...secretFiles.map(({ source }): Source => ({ kind: 'read', path: source, field: 'secret_files' })),
@@ -113,8 +122,8 @@ export class ContainerMounts {
   async #check(source: Source, pins: Pins, name: string): Promise<string> {
     const { ceiling, volumes } = this.#options;
     if (source.kind === 'volume') {
-      await volumes.checkUse(source.name, source.isExternal);
-      return source.name;
+      const directory = await volumes.checkUse(source.name, source.isExternal);
+      return source.isFile ? pinFile(pins, name + filePinSuffix, source.name, directory) : source.name;
     }
     return withHostPath(source, ceiling, async (found) => {
       const isDevices = source.kind === 'device' && found.stats.isDirectory();
@@ -132,12 +141,29 @@ export class ContainerMounts {
   }
 }
 
+/** Unless a container also mounts the volume of a file, Docker takes it for unused, and `docker volume prune` deletes it. */
+function withWholeVolume(volume: UnitSpec['volumes'][number], at: number): UnitSpec['volumes'] {
+  const whole = { source: volume.source, target: `/.photoncloud-file-${at}`, readOnly: true, hidesImage: true };
+  return volume.isFile ? [volume, whole] : [volume];
+}
+
+/** Another container with the volume may have replaced the file with a link. */
+async function pinFile(pins: Pins, name: string, volume: string, directory: string | undefined): Promise<string> {
+  const use = (found: OpenPath): Promise<string> =>
+    pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
+  const given = directory === undefined ? undefined : await withRegularFile(join(directory, singleFile), use);
+  if (given !== undefined) return given;
+  throw new PhotonError('process_failed', `volumes: the agent finds no regular file in the volume ${volume}`, {
+    next: 'Run the agent as root on the machine of Docker, or mount the directory of the file',
+  });
+}
+
 async function mountsBelow(path: string): Promise<string[]> {
   const [directory, table] = await Promise.all([realpath(path), readFile('/proc/self/mounts', 'utf8')]);
   return mountPointsIn(table).filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 
-async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: PathUse): Promise<void> {
+async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: Pick<PathUse, 'field' | 'path'>): Promise<void> {
   const failed = (why: string, cause?: unknown): PhotonError =>
     new PhotonError('process_failed', `${field}: could not mount ${path} safely: ${why}`, {
       next: 'Run the agent as root and with the right to mount, or use a named volume or run.files',

@@ -55,9 +55,9 @@ export class DockerVolumes implements VolumeStore {
 
   /**
    * Throws `process_failed` unless a container may mount this volume: an external one must exist, any other must be a plain volume of this
-   * cluster, or missing. Docker creates a missing one with the cluster's label.
+   * cluster, or missing. Docker creates a missing one with the cluster's label. Returns the directory of the cluster's volume, if that exists.
    */
-  async checkUse(name: string, isExternal: boolean): Promise<void> {
+  async checkUse(name: string, isExternal: boolean): Promise<string | undefined> {
     const found = await this.#docker
       .getVolume(name)
       .inspect()
@@ -66,9 +66,9 @@ export class DockerVolumes implements VolumeStore {
       throw new PhotonError('process_failed', `the external volume ${name} does not exist on this node`, {
         next: `Create it there with docker volume create ${name}, or choose its node with placement`,
       });
-    if (isExternal || !found) return;
+    if (isExternal || !found) return undefined;
     const isPlain = found.Driver === 'local' && Object.keys(found.Options ?? {}).length === 0;
-    if (isPlain && labelsOf(found.Labels).cluster === this.#options.clusterId) return;
+    if (isPlain && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
     throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {
       next: "Choose another name. To use its data, set external: true for it in run.volumes, which needs an operator's grant",
     });

@@ -196,10 +196,9 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
       );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
-    if (volume.per_slot && (volume.external || volume.source.startsWith('/')))
-      refuse(`$.run.volumes[${at}].per_slot`, true, 'per_slot', "is for the cluster's own volumes; leave it out");
-    if (volume.content && (volume.external || volume.source.startsWith('/')))
-      refuse(`$.run.volumes[${at}].content`, volume.content, 'content', "is for the cluster's own volumes; leave it out");
+    for (const field of ['content', 'file', 'per_slot'] as const)
+      if (volume[field] && (volume.external || volume.source.startsWith('/')))
+        refuse(`$.run.volumes[${at}].${field}`, volume[field], field, "is for the cluster's own volumes; leave it out");
     // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
     const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];
     if (hash !== undefined && !(volume.read_only && volume.content?.startsWith(hash)))

@@ -33,7 +33,7 @@ import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { type AssumedVolumes, convertRecords } from './convert.ts';
-import { placePaths, sendDirectories, type StackContext, type Transfer } from './directories.ts';
+import { type Placed, placePaths, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
 
@@ -48,20 +48,16 @@ export interface DeployInput extends Consent {
 async function* planStack(
   context: StackContext,
   { bundle, prune, stack }: DeployInput,
-): AsyncGenerator<
-  StackEvent,
-  { changes: Change[]; present: StackRecords; left: Leftovers; transfers: Transfer[]; assumed: AssumedVolumes }
-> {
+): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed; assumed: AssumedVolumes }> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
   const services = recordsOf<Service>(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
-  const transfers: Transfer[] = [];
+  let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   const converted = yield* convertRecords({ bundle, stack, environment }, services, async function* (first) {
-    const placed = yield* placePaths(context, first, { stack, present: services, machineId: bundle.machine_id });
-    transfers.push(...placed.transfers);
+    placed = yield* placePaths(context, first, { stack, present: services, machineId: bundle.machine_id });
     return placed.places;
   });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
@@ -71,7 +67,7 @@ async function* planStack(
   return {
     changes,
     present,
-    transfers,
+    placed,
     assumed: converted.assumed,
     left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
   };
@@ -95,12 +91,13 @@ export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { assumed, changes, left, present, transfers } = yield* planStack(context, input);
+  const { assumed, changes, left, placed, present } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
   refuseUnseenImages(changes, grants, Object.values(built));
   refuseAssumedVolumes(grants, assumed);
+  refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   if (Object.keys(built).length > 0) {
     if (!('findImage' in context)) throw new PhotonError('unsupported', 'the bundle has built images, but the caller cannot send images');
@@ -110,7 +107,7 @@ export async function* deployStack(
       changes.filter(isService).map(({ record }) => record as Service),
     );
   }
-  yield* sendDirectories(context, transfers);
+  yield* sendDirectories(context, placed.transfers);
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
   for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))

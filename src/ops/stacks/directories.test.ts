@@ -18,22 +18,25 @@ interface From {
   /** The content of the local files. */
   version?: string;
   writers?: string[];
-  file?: ComposeBundle['files'][string];
+  /** `null`: the machine lacks it. */
+  file?: ComposeBundle['files'][string] | null;
+  mount?: string;
 }
 
 const at = '2026-12-01T00:00:00Z';
 const key = keyOf('demo', 'service', 'shop-web');
 
-async function cluster(mount: string, keys = '') {
+async function cluster(usual: string, keys = '') {
   const context = opContext();
   const agents = new MemoryAgents({ a: {}, b: {} });
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   for (const id of ['a', 'b', 'c'])
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', hostname: id, state: 'active', machine_id: id });
   const stored = async (): Promise<Service> => JSON.parse((await context.store.get(key)).kv?.value ?? '') as Service;
-  const deploy = async ({ machine = 'laptop', directory = '/shop', version = '1', writers = [], file = { kind: 'directory' } }: From) => {
+  const deploy = async (from: From) => {
+    const { machine = 'laptop', directory = '/shop', version = '1', writers = [], file = { kind: 'directory' }, mount = usual } = from;
     const text = `services: { web: { image: web, expose: [80], ${keys}volumes: ["${mount}"] } }`;
-    const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, [`${directory}/data`]: file };
+    const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, ...(file && { [`${directory}/data`]: file }) };
     const bundle = { names: ['compose.yaml'], directory, env_files: [], profiles: [], variables: {}, files };
     const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
     const directories = { measure, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
@@ -89,13 +92,22 @@ test('a read-only directory gets a new volume if it has changed', async () => {
   assert.notEqual(changed.volume.source, first.volume?.source);
 });
 
-test('a writable file stays writable on a node; from another machine, a note says that it does not', async () => {
+test('a writable file stays writable: on a node it is the file itself, and from another machine that of a volume', async () => {
   const file = { kind: 'file', text: 'x' } as const;
   const here = await (await cluster('./data:/data')).deploy({ machine: 'a', file });
   assert.deepEqual(here.volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', must_exist: true });
-  const other = await (await cluster('./data:/data')).deploy({ file });
-  assert.deepEqual(other.record.run?.files, [{ path: '/data', content: 'x' }]);
-  assert.match(other.said, /the container can only read it/);
+  const { deploy, placeOn } = await cluster('./data:/data');
+  const { volume } = await deploy({ file });
+  assert.deepEqual([volume?.file, volume?.read_only, volume?.content], [true, undefined, sha256Hex('1')]);
+  await placeOn('a');
+  for (const later of [{ file, version: '2' }, { file: null }]) assert.deepEqual((await deploy(later)).volume, volume);
+});
+
+test('a directory that becomes read-only keeps its data, also beside another directory', async () => {
+  const { deploy, placeOn } = await cluster('./data:/data", "./logs:/logs');
+  const { volume } = await deploy({});
+  await placeOn('a');
+  assert.deepEqual((await deploy({ mount: './data:/data:ro", "./logs:/logs' })).volume, { ...volume, read_only: true });
 });
 
 test("an operator's deployment takes no place from a record that a deployer has changed", async () => {
@@ -127,6 +139,7 @@ test("a deployer's records and volumes replace no granted place, and prepare no 
   assert.equal((await written.deploy({ machine: 'a' })).volume?.source, '/shop/data');
 
   const read = await cluster('./data:/data:ro', 'privileged: true, ');
+  await read.deploy({});
   await putAs(read.context, keyOf('demo', 'volume', 'evil', '0'), planted);
   const { volume } = await read.deploy({});
   assert.equal(volume?.content, sha256Hex('1'));
@@ -146,14 +159,21 @@ const prepared = (volume: object) => ({
 test('a volume that a deployer has written replaces no read-only directory of a granted service', async () => {
   const origin = 'shop:./data';
   const source = `shop_dir_data_${sha256Hex(origin).slice(0, 8)}`;
-  const volumeWith = async (keys: string) => {
-    const { context, deploy, placeOn } = await cluster('./data:/data:ro', keys);
-    await putAs(context, key, prepared({ source, target: '/data', origin }));
-    await placeOn('a');
-    return (await deploy({})).volume;
+  const written = async (keys: string) => {
+    const found = await cluster('./data:/data:ro', keys);
+    await putAs(found.context, key, prepared({ source, target: '/data', origin }));
+    await found.placeOn('a');
+    return found.deploy;
   };
-  assert.equal((await volumeWith('privileged: true, '))?.content, sha256Hex('1'));
-  assert.equal((await volumeWith(''))?.source, source);
+  assert.equal((await (await written(''))({})).volume?.source, source);
+  const deploy = await written('privileged: true, ');
+  await assert.rejects(deploy({}), {
+    code: 'invalid_argument',
+    message: new RegExp(`./data is the volume ${source}, which has other files`),
+  });
+  // As the error advises.
+  await deploy({ mount: './data:/data' });
+  assert.equal((await deploy({})).volume?.source, source);
 });
 
 test("if an image can't be read, a deployer's record adds no volume to a granted service", async () => {

@@ -6,13 +6,16 @@ import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Service, Volume } from '#model/generated.ts';
 import { type AgentsContext, withAgents } from '#ops/agents/context.ts';
+import type { GrantChange } from '#ops/grants/plan.ts';
 import { GrantRecords } from '#ops/grants/records.ts';
+import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
+import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { isWithin } from '#plan/access/host-access.ts';
 import { decidePlace, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
 import type { MessageEvent } from './events.ts';
 
-/** The directories of the machine with the compose files, by absolute path. */
+/** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {
   /** Throws `invalid_argument` if it is unreadable or too large. */
   measure(path: string): Promise<Omit<VolumeArchive, 'volume'>>;
@@ -37,6 +40,8 @@ export interface Placed {
   /** By absolute path. */
   places: Map<string, Place>;
   transfers: Transfer[];
+  /** Read-only paths whose volume does not have the local files: the name of each path, by its volume. */
+  unsent: Map<string, string>;
 }
 
 const nodesAtOnce = 8;
@@ -47,7 +52,7 @@ export async function* placePaths(
   { relative, services: desired }: Conversion,
   given: { stack: string; present: readonly Service[]; machineId: string | undefined },
 ): AsyncGenerator<MessageEvent, Placed> {
-  const placed: Placed = { places: new Map(), transfers: [] };
+  const placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   if (relative.length === 0) return placed;
   const facts = { ...given, desired, ...(await readFacts(context, desired)) };
   for (const one of relative) {
@@ -59,9 +64,11 @@ export async function* placePaths(
     const place = state === 'new' && local ? withContent(decision.place, one, local.sha256) : decision.place;
     const isCurrent = local?.sha256 === place.content;
     placed.places.set(path, place);
+    if (state === 'filled' && !one.isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent) placed.transfers.push({ name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
     const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
-    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? ', filled from this machine' : ''}` };
+    const filled = one.isWritten ? ', filled once from this machine; with :ro, each change is sent' : ', filled from this machine';
+    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ''}` };
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
@@ -91,7 +98,7 @@ async function readFacts(
 }
 
 async function measure(directories: LocalDirectories, { isWritten, kind, name, path }: RelativePath, state: 'new' | 'filled') {
-  if (kind !== 'directory') return undefined;
+  if (kind !== 'directory' && kind !== 'file') return undefined;
   // Its files are only compared.
   if (state === 'filled') return directories.measure(path).catch(() => undefined);
   const writers = isWritten ? await directories.writers(path) : [];
@@ -99,6 +106,22 @@ async function measure(directories: LocalDirectories, { isWritten, kind, name, p
   throw new PhotonError('invalid_argument', `could not send ${name}: a container of this machine writes to it; nothing was written`, {
     next: `Stop it, and deploy again: docker stop ${writers.join(' ')}`,
   });
+}
+
+/** An operator expects that a granted service reads the local files, but a deployer may have written others into the volume. */
+export function refuseUnsent(stack: string, grants: readonly GrantChange[], { unsent }: Placed): void {
+  for (const { after, before, service } of grants) {
+    const isAdded = (access: string): boolean => after?.access.includes(access) === true && !before?.access.includes(access);
+    const [volume, name] = [...unsent].find(([source]) => isAdded(`data:${source}`)) ?? [];
+    if (volume === undefined) continue;
+    const problem = `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
+    throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
+      where: nameOf('service', [service]),
+      next:
+        'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
+        `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
+    });
+  }
 }
 
 function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<string, Place>): Generator<MessageEvent> {

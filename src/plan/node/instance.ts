@@ -366,12 +366,13 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(run.user !== undefined && { user: run.user }),
     ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
     volumes: runOfSlot(run, assignment.slot).volumes.map(
-      ({ content, external, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
+      ({ content, external, file, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
         source,
         target,
         readOnly,
         ...(external && { isExternal: true }),
         ...(mustExist && { mustExist }),
+        ...(file && { isFile: true }),
         ...((origin ?? content) && { hidesImage: true }),
         ...(content && { content }),
       }),

@@ -90,6 +90,8 @@ interface UnitVolume {
   /** A named volume that the cluster did not create. */
   isExternal?: boolean;
   mustExist?: boolean;
+  /** The container sees only the single file of a named volume. */
+  isFile?: boolean;
   /** The engine copies no files of the image into it. */
   hidesImage?: boolean;
   /** SHA-256 of the archive with the files of a new volume. */

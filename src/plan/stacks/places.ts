@@ -6,7 +6,7 @@ import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service, Volume } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import { harmlessFiles, hostAccessOf, parseAccess } from '#plan/access/host-access.ts';
+import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 import { allows, lacksDriver } from '#plan/cluster/placement/filters.ts';
@@ -28,6 +28,8 @@ export interface Place {
   origin: string;
   /** SHA-256 of the archive from which a new volume is filled. */
   content?: string;
+  /** The volume has a single file. */
+  file?: true;
   /** For a path: the constraint that selects its machine. */
   constraint?: string;
 }
@@ -47,28 +49,32 @@ export interface PlaceFacts {
 
 /**
  * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`: a volume that gets the
- * local files. `none`: a file that stays on this machine.
+ * local files. `none`: a socket, a device or what can't be read, which stays on this machine.
  */
 export type Decision = { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place } | { state: 'none' };
+
+/** A machine that lacks the path sees by the name of its volume that it is a file. */
+const fileSuffix = '.file';
 
 export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision {
   const { kind = 'directory', name, path } = relative;
   const origin = `${facts.stack}:${name}`;
   const words = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
-  const volume = `${words}_${sha256Hex(origin).slice(0, 8)}`;
+  const base = `${words}_${sha256Hex(origin).slice(0, 8)}`;
   const here = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
-  const { content, hasData, nodeIds, source } = recordedOf(relative, { origin, volume }, facts);
+  const { content, hasData, nodeIds, source } = recordedOf(path, { origin, base }, facts);
   if (source?.startsWith('/')) {
     const isHere = source === path && here.some(({ node_id: id }) => nodeIds.includes(id));
     return { state: isHere ? 'here' : 'elsewhere', place: { source, origin, ...constraintFor(nodeIds) } };
   }
-  const kept = { origin, ...(content !== undefined && { content }) };
+  const volumeOf = (volume: string): Place => ({ source: volume, origin, ...(volume.startsWith(base + fileSuffix) && { file: true }) });
   // What is only read stays as it was sent if this machine lacks it.
-  const isKept = source === volume ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
-  if (source !== undefined && isKept) return { state: 'filled', place: { source, ...kept } };
+  const isWritable = source === base || source === base + fileSuffix;
+  const isKept = isWritable ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
+  if (source !== undefined && isKept) return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
   if (source === undefined && mayBeBeside(relative, here, facts))
     return { state: 'here', place: { source: path, origin, ...constraintFor(here.map(({ node_id: id }) => id)) } };
-  return kind === 'directory' ? { state: 'new', place: { source: volume, origin } } : { state: 'none' };
+  return kind === 'other' ? { state: 'none' } : { state: 'new', place: volumeOf(kind === 'file' ? base + fileSuffix : base) };
 }
 
 /** A new volume with its content. A read-only directory gets another volume with each change, so that instances change one by one. */
@@ -110,25 +116,20 @@ function isTrusted(service: Service, grants: readonly Grant[]): boolean {
   return workload.access.length > 0 ? requestGap(grant, service, workload) === undefined : !grant;
 }
 
-/** Volume records come first: an operator who moves data writes its node there. `volume`: the name that a volume of this origin has. */
-function recordedOf({ isWritten, path }: RelativePath, { origin, volume }: { origin: string; volume: string }, facts: PlaceFacts) {
-  const { grants, nodes, present, volumes } = facts;
+/** Volume records come first: an operator who moves data writes its node there. `base`: how the name of a volume of this origin begins. */
+function recordedOf(path: string, { base, origin }: { origin: string; base: string }, facts: PlaceFacts) {
+  const { grants, nodes, present, volumes: records } = facts;
   const users = usersOf(path, facts).map(({ name }) => name);
   const granted = grants
     .filter(({ service }) => users.includes(service))
     .flatMap(({ access }) => access.map((one) => parseAccess(one).value));
   // Any deployer can mount a harmless file, with any origin.
-  const isOwn = (source: string): boolean => (source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(volume));
-  // A deployer may have deployed the stack first, with this directory as a writable one.
-  const needsGrant = usersOf(path, facts).some(({ run = {} }) => hostAccessOf(run).some((one) => one !== `read:${path}`));
-  const mayBePrepared = !isWritten && facts.mayGrant && needsGrant && !granted.includes(volume);
-  // Another service matters only for data that it may have written.
-  const records = volumes.filter(({ service }) => isWritten || users.includes(service));
-  const services = present.filter((one) => (isWritten || users.includes(one.name)) && isTrusted(one, grants));
+  const isOwn = (source: string): boolean => (source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(base));
+  const services = present.filter((one) => isTrusted(one, grants));
   const named = [
     ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
     ...services.flatMap(({ run }) => (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : []))),
-  ].filter((source) => isOwn(source) && !(mayBePrepared && source === volume));
+  ].filter(isOwn);
   // No record of another service replaces a place that an operator has granted.
   const isGranted = named.some((source) => granted.includes(source));
   const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));

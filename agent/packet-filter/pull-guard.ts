@@ -2,7 +2,6 @@
 // Guarantees: the rules exist before a pull begins. Docker continues the requests of a pull that failed or was stopped, so the rules then
 // stay until its connections have ended. The next agent removes those of a killed one in the same way.
 import { lookup } from 'node:dns/promises';
-import { hostname } from 'node:os';
 import PQueue from 'p-queue';
 import { isUnspecified, normalizedIp } from '#model/address.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/access/registry-addresses.ts';
@@ -51,7 +50,7 @@ export class PullGuard {
   async during<T>(registry: string, helpers: readonly string[], pull: () => Promise<T>): Promise<T> {
     if (!(await this.#applies())) return pull();
     this.#helpers = (await Promise.all(helpers.map(localPortsAt))).flat();
-    const ports = localPortsOf(registry, hostname());
+    const ports = localPortsOf(registry);
     this.#pulls.add(ports);
     try {
       await this.#changes.add(() => this.#write());

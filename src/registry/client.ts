@@ -7,7 +7,6 @@ import { lookup } from 'node:dns';
 import { readdir, readFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
 import type { LookupFunction } from 'node:net';
-import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
@@ -165,7 +164,7 @@ const localAddress = 'it leads to a loopback or link-local address';
 /** A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL itself has another. */
 function checkedLookup(registry: string, url: URL): LookupFunction {
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
-  const isAllowed = (ip: string): boolean => mayConnect(localPortsOf(registry, hostname()), ip, port);
+  const isAllowed = (ip: string): boolean => mayConnect(localPortsOf(registry), ip, port);
   // Node looks up no IP address.
   if (isIp(hostNameOf(url)) && !isAllowed(hostNameOf(url))) throw new Error(localAddress);
   return (name, options, done) =>

@@ -22,6 +22,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 const port = 7000;
 const targets = [`127.0.0.1:${port}`, `0.0.0.0:${port}`, `[::1]:${port}`, `inward.example:${port}`, '169.254.169.254:80'];
 const loopbackRegistry = '127.0.0.1:5000';
+/** Debian gives a machine's own name the address 127.0.1.1. */
 const ownName = 'node-1.example';
 const secret = 'text-of-the-answer';
 const listener = `for (const port of [80, 443, ${port}])
@@ -56,7 +57,7 @@ before(async () => {
   const { first, net } = cluster;
   const { issuing, root } = createAuthorities({ clusterId: 'public', now: Date.now() });
   const { privateKey, privateKeyPem } = generateKey();
-  const names = { dns: [ownName, 'realm.example'], ips: [net.gateway, first.ip], publicKey: privateKey, now: Date.now() };
+  const names = { dns: ['realm.example'], ips: [net.gateway, first.ip], publicKey: privateKey, now: Date.now() };
   const cert = issueServerCertificate(issuing, names).certPem + issuing.certPem;
   server = createServer({ key: privateKeyPem, cert }, answerAsDeployer);
   await once(server.listen(0, net.gateway), 'listening');
@@ -72,7 +73,7 @@ before(async () => {
     );
     await first.must(`systemd-run docker-registry serve /root/${name}.yml`);
   }
-  await first.must(`for host in ${hostile} ${realmRegistry()} ${first.ip}:5443 ${ownName}:5443; do
+  await first.must(`for host in ${hostile} ${realmRegistry()} ${first.ip}:5443; do
       install -D /root/ca.crt /etc/docker/certs.d/$host/ca.crt
     done
     printf '127.0.0.1 inward.example\\n127.0.1.1 ${ownName}\\n${net.gateway} realm.example\\n' >>/etc/hosts
@@ -160,7 +161,7 @@ test("a deployer's image on a loopback port needs a grant, in any spelling, and 
 });
 
 test('an image whose registry resolves to loopback, or is link-local, causes no request there', () =>
-  assertRefused('name', [`inward.example:${port}/app:1`, '169.254.169.254/app:1']));
+  assertRefused('name', [`inward.example:${port}/app:1`, `${ownName}:${port}/app:1`, '169.254.169.254/app:1']));
 
 test("a redirect of a deployer's registry reaches no loopback or link-local port", () =>
   assertRefused(
@@ -207,10 +208,11 @@ test('a redirect that comes after the agent was killed reaches no loopback port,
   assert.equal(await arrived(), '');
 });
 
-test("images are still pulled from an honest registry, by the machine's own name, and from Docker's mirror on loopback", async () => {
+test("images are still pulled from an honest registry, and from Docker's mirror on loopback", async () => {
   const { first } = cluster;
-  const images = { honest: `${first.ip}:5443/team/honest:1`, named: `${ownName}:5443/team/named:1`, mirrored: 'team/mirrored:1' };
-  const digests = [await push('team/honest'), await push('team/named'), await push('team/mirrored')];
+  const images = { honest: `${first.ip}:5443/team/honest:1`, mirrored: 'team/mirrored:1' };
+  const digest = await push('team/honest');
+  await push('team/mirrored');
   const configure = async (mirrors: string[]): Promise<void> => {
     await first.write('/etc/docker/daemon.json', JSON.stringify({ 'live-restore': true, 'registry-mirrors': mirrors }));
     await first.must('systemctl reload docker');
@@ -219,8 +221,7 @@ test("images are still pulled from an honest registry, by the machine's own name
   await configure([`http://${loopbackRegistry}`]);
   await deployer.apply(Object.entries(images).map(([name, image]) => appOf(name, image)));
   for (const name of Object.keys(images)) await readyInstances(cluster, name, 1);
-  for (const [at, name] of ['honest', 'named'].entries())
-    assert.ok([...(await readStore(cluster, `revisions/${name}/`)).records.values()].join().includes(`@${digests[at]}`), name);
+  assert.ok([...(await readStore(cluster, 'revisions/honest/')).records.values()].join().includes(`@${digest}`));
   await configure([]);
 });
 

@@ -9,13 +9,13 @@ test('an image on a loopback port is host access in any spelling; without a port
   for (const host of [...hosts.split(' '), '[::1]', '[::]', '[0:0:0:0:0:0:0:1]', '[::ffff:127.0.0.1]']) {
     for (const port of ['80', '443', '05000'])
       assert.deepEqual(hostAccessOf({ image: `${host}:${port}/app:1` }), [`loopback:${Number(port)}`], host);
-    assert.deepEqual([hostAccessOf({ image: `${host}/app:1` }), localPortsOf(host, 'localhost')], [[], []], host);
+    assert.deepEqual([hostAccessOf({ image: `${host}/app:1` }), localPortsOf(host)], [[], []], host);
   }
   for (const image of ['localhost:5000', 'app:1', '10.0.0.1:5000/app', '127.evil.example:5000/app', 'localhost:0/app', ':/app'])
     assert.deepEqual(hostAccessOf({ image }), [], image);
 });
 
-test("a registry leads to a local address only at the port that it names, on loopback or at the machine's own name", () => {
+test('a registry leads to a local address only at the port that it names on loopback', () => {
   for (const [registry, ip, port, expected] of [
     ['hub.example', '10.0.0.1', 443, true],
     ['hub.example', '64:ff9b::a00:1', 443, true],
@@ -29,11 +29,9 @@ test("a registry leads to a local address only at the port that it names, on loo
     ['localhost:5000', '127.0.0.1', 5001, false],
     ['localhost:5000', '169.254.169.254', 5000, false],
     ['localhost', '127.0.0.1', 443, false],
-    ['node-1.example', '127.0.1.1', 443, true],
-    ['node-1:5000', '127.0.1.1', 5001, false],
-    ['node-1:5000', '127.0.0.1', 5000, false],
+    ['node-1:5000', '127.0.1.1', 5000, false],
   ] as const)
-    assert.equal(mayConnect(localPortsOf(registry, 'Node-1'), ip, port), expected, `${registry} to ${ip} ${port}`);
+    assert.equal(mayConnect(localPortsOf(registry), ip, port), expected, `${registry} to ${ip} ${port}`);
 });
 
 test('Docker may still pull while it has any connection, also a local one', () => {

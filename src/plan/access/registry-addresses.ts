@@ -10,9 +10,6 @@ export interface LocalPort {
   port: number;
 }
 
-/** Debian gives it to the machine's own name. Programs that listen at 127.0.0.1 are not reached there. */
-const ownNameAddress = '127.0.1.1';
-
 const isOwn = (ip: string): boolean => ['loopback', 'unspecified'].includes(addressKindOf(ip));
 
 /** Whether an IP address is loopback, unspecified or link-local, as that of a cloud's metadata is. An invalid one counts too. */
@@ -43,11 +40,10 @@ export function loopbackPortOf(registry: string): number | undefined {
   return isLoopbackRegistry(registry) ? partsOf(registry).port : undefined;
 }
 
-/** The local ports that a registry's name opens on the machine with this host name. */
-export function localPortsOf(registry: string, machineName: string): LocalPort[] {
-  const { name, port } = partsOf(registry);
-  if (isLoopbackRegistry(registry)) return port === undefined ? [] : [{ port }];
-  return name.split('.')[0] === machineName.toLowerCase().split('.')[0] ? [{ address: ownNameAddress, port: port ?? 443 }] : [];
+/** The local ports that a registry's name opens. */
+export function localPortsOf(registry: string): LocalPort[] {
+  const port = loopbackPortOf(registry);
+  return port === undefined ? [] : [{ port }];
 }
 
 /** Whether a connection for an image may go to this IP address and port. */

@@ -65,7 +65,7 @@ function count(copied: CopyPorts['copied'], { acts = [], writes }: ClusterAction
 
 function changesOf({ writes }: WriteGroup, modRevision: number, current: CopyPorts['current']): Change[] {
   return writes.map(({ key, value }) => {
-    const before = current(key);
-    return before && value !== undefined ? { key, after: { ...before, value, modRevision } } : { key };
+    const before = current(key) ?? { key, createRevision: modRevision, version: 1, lease: '0' };
+    return value === undefined ? { key } : { key, after: { ...before, value, modRevision } };
   });
 }

@@ -1,6 +1,6 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
-import type { Node } from '#model/generated.ts';
+import type { ClusterMeta, Node, NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
@@ -15,6 +15,7 @@ import { AddressCheck } from './machine-address.ts';
 import type { EngineWarnings, Observer } from './observe.ts';
 import { Reporter } from './report.ts';
 import type { Session } from './session.ts';
+import { WrittenVolumes } from './written-volumes.ts';
 
 interface NodeReportsOptions {
   context: ApplyContext;
@@ -28,6 +29,8 @@ interface NodeReportsOptions {
   onDue: () => void;
 }
 
+type Listed = Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
+
 const warningsEveryMs = 60_000;
 const volumesEveryMs = 60_000;
 /** An engine that hangs must not delay the reports. */
@@ -39,7 +42,9 @@ export class NodeReports implements Part {
   readonly #options: NodeReportsOptions;
   readonly #addressCheck: AddressCheck;
   #warnings: { value: EngineWarnings | undefined; atMs: number } | undefined;
-  #volumes: { names: string[] | undefined; assigned: string[]; atMs: number } | undefined;
+  readonly #written: WrittenVolumes | undefined;
+  /** `basis`: the epoch and the assigned volumes. */
+  #volumes: { listed: Listed; basis: unknown; atMs: number } | undefined;
 
   constructor(options: NodeReportsOptions) {
     this.#options = options;
@@ -47,6 +52,8 @@ export class NodeReports implements Part {
     const { interfaces, config, restarts, images } = context;
     const nodeId = config.node.node_id;
     this.#addressCheck = new AddressCheck({ ...interfaces, storeEndpoints, mayMove: config.node.follow_address === true });
+    const store = storeOf(interfaces.engines, 'volumes');
+    this.#written = store && new WrittenVolumes({ ...interfaces, store, onFound: onDue });
     this.reporter = new Reporter({
       ...interfaces,
       clusterId: config.cluster.cluster_id,
@@ -70,14 +77,16 @@ export class NodeReports implements Part {
     const problem = addressProblem(address);
     if (problem) conditions.push(problem);
     conditions.push(...this.#options.conditions());
-    const volumes = await this.#volumeNames(work);
+    const { epoch = 0 } = JSON.parse(reading.meta?.value ?? '{}') as Partial<ClusterMeta>;
+    const volumes = await this.#listVolumes(work, epoch);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     // Until the engine has answered, the record stays as it is.
     const images = pushed?.ids() ?? node.images ?? [];
     this.reporter.offer({
       snapshot,
       plan,
-      work,
+      work: this.#written?.follow(work) ?? work,
+      ...(this.#written && { written: this.#written.found }),
       node,
       facts: {
         machineId,
@@ -100,20 +109,25 @@ export class NodeReports implements Part {
   }
 
   /** With those of its assignments: the controller must see a volume while an instance explains it, and a job may end within a pass. */
-  async #volumeNames(work: PassResult['work']): Promise<string[] | undefined> {
+  async #listVolumes(work: PassResult['work'], epoch: number): Promise<Listed> {
     const { clock, engines } = this.#options.context.interfaces;
-    const assigned = reportableVolumes(work.flatMap(({ assignment }) => namedVolumesOf(assignment)));
-    const last = this.#volumes;
-    if (last && sameJson(last.assigned, assigned) && clock.monotonic() - last.atMs < volumesEveryMs) return last.names;
     const store = storeOf(engines, 'volumes');
-    if (!store) return undefined;
-    const own = await new Promise<string[] | undefined>((resolve) => {
-      const late = clock.after(volumesPatienceMs, () => resolve(last?.names));
-      const listed = store.list(new Set()).then((all) => all.map(({ name }) => name));
-      void listed.then(resolve, () => resolve(last?.names)).finally(() => late.cancel());
+    const current = epoch > 0 ? { volumes_epoch: epoch } : {};
+    if (!store) return current;
+    const assigned = work.flatMap(({ assignment, unit }) => [
+      ...namedVolumesOf(assignment),
+      ...((unit.known && unit.value?.imageVolumes) || []),
+    ]);
+    const [last, basis] = [this.#volumes, [epoch, [...new Set(assigned)].sort()]];
+    if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
+    const listed = await new Promise<Listed>((resolve) => {
+      const keepLast = (): void => resolve(last?.listed ?? {});
+      const late = clock.after(volumesPatienceMs, keepLast);
+      const names = store.list(new Set()).then((own) => reportableVolumes([...own.map(({ name }) => name), ...assigned]));
+      void names.then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast).finally(() => late.cancel());
     });
-    this.#volumes = { names: own && reportableVolumes([...own, ...assigned]), assigned, atMs: clock.monotonic() };
-    return this.#volumes.names;
+    this.#volumes = { listed, basis, atMs: clock.monotonic() };
+    return listed;
   }
 
   async #warningConditions(): Promise<ConditionView[]> {

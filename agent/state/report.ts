@@ -7,6 +7,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
 import type { RecordByKind } from '#model/kinds.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/shared/conditions.ts';
@@ -31,6 +32,8 @@ export interface ReportView {
   /** The node's record. */
   node: Node;
   facts: NodeFacts;
+  /** The volumes of images that have data, by the name of their instance. */
+  written?: ReadonlyMap<string, readonly string[]>;
   heartbeatS: number;
   session: Session;
 }
@@ -250,7 +253,7 @@ export class Reporter {
     const { snapshot } = view;
     const nowMs = this.#options.clock.monotonic();
     const unit = one.unit.known ? one.unit.value : undefined;
-    const after = instanceAfter(before, verdictOf(snapshot, view.plan, one, before), unit, this.#factsOf(one, before));
+    const after = instanceAfter(before, verdictOf(snapshot, view.plan, one, before), unit, this.#factsOf(view, one, before));
     const isAsked = assignment.restored_at !== undefined;
     const report = instanceReport({ before, after, last: known.last.record, isAsked }, snapshot.nowMs);
     if (!report) {
@@ -282,7 +285,7 @@ export class Reporter {
     return [{ write: { key, value, expect: known.last.kv?.modRevision ?? 0 }, done, learn }];
   }
 
-  #factsOf({ assignment, memory, name, unit }: LocalInstance, record: ServiceInstance): InstanceFacts {
+  #factsOf(view: ReportView, { assignment, memory, name, unit }: LocalInstance, record: ServiceInstance): InstanceFacts {
     const { images, restarts } = this.#options;
     const before = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
     this.#restartsBefore.set(name, before);
@@ -290,6 +293,8 @@ export class Reporter {
     return {
       restarts: before + (restarts.get(name) ?? 0),
       ...(memory.listening && { listening: memory.listening }),
+      hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
+      writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),
     };

@@ -61,7 +61,7 @@ test('stack deploy --build runs the built image on another machine; an unchanged
   assert.doesNotMatch(output, /shop-web:latest to node-1/);
   assert.equal(await page(), 'hello\none\n');
   const record = await readRecord(cluster, 'services/shop-web');
-  assert.partialDeepStrictEqual(await readRecord(cluster, 'services/shop-worker'), { run: { volumes: [{ target: '/work' }] } });
+  assert.partialDeepStrictEqual(await readRecord(cluster, 'services/shop-worker'), { run: { image_volumes: 'shop_worker' } });
   assert.partialDeepStrictEqual(record?.['run'], { image: await idOn(1, 'localhost/shop-web') });
 
   const before = [await containers(), await pushes(), record];

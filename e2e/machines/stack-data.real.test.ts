@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { readRecord } from '#e2e/harness/records.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 
@@ -61,7 +60,7 @@ test('each replica keeps the volumes of its image, and those without a name, thr
   await deploy(admin, 'kept', '/srv/kept', { ...keys, environment: { VERSION: '2' } });
   assert.equal(await inside('kept', 'echo $VERSION; cat /db/data/table /app/modules/file'), '2\nrow\nimage\nown\n'.repeat(2));
   const { stdout } = await admin.ctl(['volume', 'list']);
-  assert.equal(stdout.match(/^kept_app_db_data_\w{8}(\.slot-1)? .* kept-app +yes$/gm)?.length, 2, stdout);
+  assert.equal(stdout.match(/^kept_app\.at\.db_data_\w{8}(\.slot-1)? .* kept-app +yes$/gm)?.length, 2, stdout);
 });
 
 test('a user that is not root reads a secret, and its own file with mode 0600', async () => {
@@ -115,13 +114,4 @@ test("a deployer's single file is writable, survives an update, and is never a l
   await first.must('ln -sf /etc/shadow /var/lib/docker/volumes/file_dir_*/_data/file');
   await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '3' } }, {}, []);
   await waitFor('the refusal', async () => (await admin.ctl(['why', 'file-app'])).stdout.includes('no regular file'));
-});
-
-test("a volume that no record explains is in its node's record as unrecorded, and no other is", async () => {
-  const { admin, clusterId, first } = cluster;
-  await first.must(`docker volume create --label photoncloud.cluster=${clusterId} --label photoncloud.node=${first.name} restored`);
-  // The agent lists its volumes again when those of its instances change.
-  await deploy(admin, 'later', '/srv/later', { volumes: ['/data'] });
-  const names = await waitFor('the report', async () => (await readRecord(admin, `nodes/${first.name}`))?.['unrecorded_volumes']);
-  assert.deepEqual(names, ['restored']);
 });

@@ -78,10 +78,9 @@ export async function collectBundle(
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {
-      const text = (await askLocalDocker(`/images/${image}/json`, env)) ?? registries.configurationOf(image);
-      return [image, await Promise.resolve(text).catch(({ message }: Error) => ({ error: message }))] as const;
+      const text = (await askLocalDocker(`/images/${image}/json`, env)) ?? (await registries.configurationOf(image).catch(() => undefined));
+      return text === undefined ? [] : [[image, volumesIn(text)] as const];
     }),
   );
-  const declared = answers.map(([image, text]) => [image, typeof text === 'string' ? volumesIn(text) : text] as const);
-  return { ...bundle, machine_id: await readMachineId(), image_volumes: Object.fromEntries(declared) };
+  return { ...bundle, machine_id: await readMachineId(), image_volumes: Object.fromEntries(answers.flat()) };
 }

@@ -29,8 +29,8 @@ export interface ComposeBundle {
   files: Record<string, FoundFile>;
   /** Of the machine with the files. If it is a node, relative paths can stay where they are. */
   machine_id?: string;
-  /** The paths that images declare as volumes, or why they could not be read. */
-  image_volumes?: Record<string, string[] | { error: string }>;
+  /** The paths that images declare as volumes. An image without an entry could not be read. */
+  image_volumes?: Record<string, string[]>;
   /** Ids of the images that were just built for the files, by name. `deployStack` sends them to the nodes. */
   built?: Record<string, string>;
 }
@@ -132,10 +132,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   files: [isMapOf(isFile), '{kind, text, mode, owner} by path, each with at most 256 KiB'],
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
-  image_volumes: [
-    (value = {}) => isMapOf((one) => isTexts(one) || (isObject(one) && isText(one['error'])))(value),
-    'a list of paths, or {error}, by image',
-  ],
+  image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],
 };
 
 /** Throws `invalid_argument` if a value does not have the shape of a bundle. */

@@ -1,7 +1,7 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
 import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { dataVolumes } from '#model/defaults.ts';
+import { dataVolumes, hasCommonVolume } from '#model/defaults.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
@@ -13,7 +13,7 @@ import { collectFindings, type Finding, type Report, sortFindings } from './file
 import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
-import { withImpliedVolumes } from './implied-volumes.ts';
+import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
@@ -35,8 +35,8 @@ export interface ComposeInput {
   files: Files;
   /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
   places?: ReadonlyMap<string, Place>;
-  /** Paths that images declare as volumes, by image. */
-  imageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** By image. One without an entry declares none. */
+  imageVolumes?: ReadonlyMap<string, ImageVolumes>;
   /** Names of the images that were built. */
   built?: ReadonlySet<string>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
@@ -197,7 +197,7 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   const isStartFirst = update?.order === 'start-first' && dataVolumes(others.run).length > 0;
   if (isStartFirst)
     scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
-  if ((replicas ?? 1) > 1 && dataVolumes(others.run).some(({ per_slot: isOwn }) => !isOwn))
+  if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))
     scope.report(
       'note',
       scope.at,

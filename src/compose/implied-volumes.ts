@@ -1,9 +1,10 @@
 // Mounts that a service has without naming them: those of `volumes_from`, and the volumes that its image declares.
 // Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the image.
 import type { Run } from '#model/generated.ts';
-import { isRuntimePath, normalizePath } from '#model/path.ts';
+import { normalizePath } from '#model/path.ts';
+import { unmountedPaths } from '#model/slot-volumes.ts';
 import { itemsOf, textOf } from './file/part.ts';
-import { slotVolume } from './mounts.ts';
+import { slotVolume, volumePrefix } from './mounts.ts';
 import type { Piece, Scope } from './scope.ts';
 
 interface Converted {
@@ -11,19 +12,29 @@ interface Converted {
   record: Piece;
 }
 
+/** What is known about the volumes of an image. */
+export interface ImageVolumes {
+  /** Undefined if the image could not be read. */
+  paths: readonly string[] | undefined;
+  /** A service with this image has `run.image_volumes`. It keeps that, or each change of the deploying machine would update it. */
+  wasKept?: boolean;
+}
+
 /** The run spec of a service with its implied mounts. `declared`: the volumes of images, by image. `askers`: services that wait for the result. */
 export function withImpliedVolumes(
   { record, scope }: Converted,
   all: readonly Converted[],
-  declared: ReadonlyMap<string, readonly string[]>,
+  declared: ReadonlyMap<string, ImageVolumes>,
   askers: readonly string[] = [],
 ): Run {
   const { run = {} } = record;
   const [volumes, files] = [[...(run.volumes ?? [])], [...(run.files ?? [])]];
-  const isFree = (target: string): boolean =>
-    ![...volumes, ...(run.secret_files ?? []), ...[...files, ...(run.tmpfs ?? [])].map(({ path }) => ({ target: path }))].some(
-      (one) => normalizePath(one.target) === normalizePath(target),
-    );
+  const targets = (): string[] => [
+    ...[...volumes, ...(run.secret_files ?? [])].map(({ target }) => target),
+    ...[...files, ...(run.tmpfs ?? [])].map(({ path }) => path),
+  ];
+  const isFree = (target: string): boolean => !targets().map(normalizePath).includes(normalizePath(target));
+  const imageOf = ({ run: { image = '' } = {} }: Piece): ImageVolumes => declared.get(image) ?? { paths: [] };
   for (const item of itemsOf(scope.keys.get('volumes_from')).toReversed()) {
     const [name = '', mode] = textOf(item).split(':');
     const other = all.find((one) => one.scope.service === name);
@@ -32,13 +43,23 @@ export function withImpliedVolumes(
       scope.report('refused', item, 'volumes_from', why);
       continue;
     }
+    if (!imageOf(other.record).paths && askers.length === 0) {
+      const why = `the image of ${name} could not be read; pull or build it on this machine, or name the volumes in both services`;
+      scope.report('refused', item, 'volumes_from', why);
+    }
     const theirs = withImpliedVolumes(other, all, declared, [...askers, scope.service]);
     // All slots share the volume of the other service's first slot.
     for (const { per_slot: _perSlot, ...volume } of theirs.volumes ?? [])
       if (isFree(volume.target)) volumes.push({ ...volume, ...(mode === 'ro' && { read_only: true }) });
     files.push(...(theirs.files ?? []).filter(({ path }) => isFree(path)));
   }
-  for (const target of declared.get(run.image ?? '') ?? [])
-    if (isFree(target) && !isRuntimePath(target)) volumes.push(slotVolume(normalizePath(`/${target}`), scope));
-  return { ...run, ...(volumes.length > 0 && { volumes }), ...(files.length > 0 && { files }) };
+  const { paths, wasKept } = imageOf(record);
+  const unmounted = unmountedPaths(paths ?? [], targets());
+  // Services run together only if their records name a common volume.
+  const isLent = all.some((one) =>
+    itemsOf(one.scope.keys.get('volumes_from')).some((item) => textOf(item).split(':')[0] === scope.service),
+  );
+  if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
+  const kept = (wasKept || !paths || unmounted.length > 0) && { image_volumes: volumePrefix(scope) };
+  return { ...run, ...(volumes.length > 0 && { volumes }), ...kept, ...(files.length > 0 && { files }) };
 }

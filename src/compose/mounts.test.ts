@@ -6,10 +6,13 @@ import { convertCompose } from './convert.ts';
 import { describeFinding } from './file/findings.ts';
 
 /** The run spec of each service, and the findings about mounts. */
-function convert(text: string, files: ComposeBundle['files'] = {}, declared: Record<string, string[]> = {}) {
+function convert(text: string, files: ComposeBundle['files'] = {}, declared: Record<string, string[] | undefined> = {}) {
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {} };
   const input = inputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
-  const { findings, services } = convertCompose({ ...input, imageVolumes: new Map(Object.entries(declared)) });
+  const { findings, services } = convertCompose({
+    ...input,
+    imageVolumes: new Map(Object.entries(declared).map(([image, paths]) => [image, { paths }])),
+  });
   const runs: Record<string, Run | undefined> = Object.fromEntries(services.map(({ name, run }) => [name, run]));
   return { runs, lines: findings.map(describeFinding).filter((line) => !line.includes('no port is known')) };
 }
@@ -34,11 +37,17 @@ test('a volume that binds a directory mounts this directory, which must exist', 
   assert.deepEqual([runs['web']?.volumes, lines], [[{ source: '/srv/a', target: '/a', must_exist: true }], []]);
 });
 
-test('anonymous volumes and those of the image belong to the slot, under the same name', () => {
+test('anonymous volumes belong to the slot, and those of the image are left to the agent unless all have a mount', () => {
   const anonymous = convert(web('"/srv/a:/app", /app/modules')).runs['web']?.volumes;
-  assert.match(anonymous?.[1]?.source ?? '', /^app_web_app_modules_[0-9a-f]{8}$/);
+  assert.match(anonymous?.[1]?.source ?? '', /^app_web\.at\.app_modules_[0-9a-f]{8}$/);
   assert.equal(anonymous?.[1]?.per_slot, true);
-  assert.deepEqual(convert(web('"/srv/a:/app"'), {}, { web: ['/app/', '/app/modules/', '/dev/x'] }).runs['web']?.volumes, anonymous);
+  const kept = (paths?: string[]): unknown => convert(web('"/srv/a:/app"'), {}, { web: paths }).runs['web']?.image_volumes;
+  assert.deepEqual([kept(['/app/', '/dev/x']), kept(['/app/modules']), kept(undefined)], [undefined, 'app_web', 'app_web']);
+});
+
+test('volumes_from is refused if the image of the other service cannot be read', () => {
+  const { lines } = convert('services: { db: { image: db }, backup: { image: b, volumes_from: [db] } }', {}, { db: undefined });
+  assert.match(lines.join(), /volumes_from is refused: the image of db could not be read; pull or build it/);
 });
 
 test("volumes_from shares all volumes of another service, also its image's, unless the service has its own at the target", () => {

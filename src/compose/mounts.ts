@@ -1,7 +1,6 @@
 // Volumes, configs, secrets and tmpfs of compose files.
-import { sha256Hex } from '#model/digest.ts';
 import type { Run } from '#model/generated.ts';
-import { normalizePath } from '#model/path.ts';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
@@ -18,11 +17,14 @@ interface Mount {
 
 export const volumes: Rule = (part, scope) => joined(itemsOf(part).map((item) => volumeOf(item, scope)));
 
-/** A volume without a name in the compose file. Its name is the same in each revision. */
-export function slotVolume(target: string, { project, service }: Scope): NonNullable<Run['volumes']>[number] {
-  const path = normalizePath(target);
-  const words = `${project.name}_${service}${path}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_').slice(0, 100);
-  return { source: `${words}_${sha256Hex(`${project.name} ${service} ${path}`).slice(0, 8)}`, target, per_slot: true };
+/** The beginning of the names of a service's volumes that have none in the compose file. */
+export function volumePrefix({ project, service }: Scope): string {
+  return `${project.name}_${service}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_').slice(0, 110);
+}
+
+/** A volume without a name in the compose file. */
+export function slotVolume(target: string, scope: Scope): NonNullable<Run['volumes']>[number] {
+  return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
 }
 
 function joined(runs: readonly Run[]): Piece {

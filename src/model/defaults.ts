@@ -96,13 +96,23 @@ export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullabl
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
 
+/** Whether replicas write to a volume of the same name, which only those on one machine share. */
+export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolean {
+  return dataVolumes(run).some(({ per_slot: isOwn }) => !isOwn);
+}
+
 /** The end of the name of a volume that belongs to one slot. */
 export const slotSuffix = /\.slot-\d+$/;
+
+/** The name that this slot has for a volume with `per_slot`. */
+export function volumeOfSlot(source: string, slot = 0): string {
+  return slot === 0 ? source : `${source}.slot-${slot}`;
+}
 
 /** A run spec whose volumes have the names that this slot uses. */
 export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, slot = 0): R {
   if (slot === 0 || !run?.volumes) return run;
-  return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: `${one.source}.slot-${slot}` } : one)) };
+  return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)) };
 }
 
 /** Directories and sockets that each machine has for itself. */
@@ -124,9 +134,9 @@ export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[
  * How a new revision replaces the old one. Default order: stop-first if old and new can't run side by side (fixed host port, writable
  * local volume) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one instance unavailable.
  */
-export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>): ResolvedUpdate {
+export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
-  const hasData = dataVolumes(service.run).length > 0;
+  const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
   const byDefault = hasData || claimedPortsOf(service).length > 0 || maxSurge === 0 ? 'stop-first' : 'start-first';
@@ -289,6 +299,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(origin && { origin }),
       ...(content && { content }),
     })),
+    ...(run.image_volumes !== undefined && { image_volumes: run.image_volumes }),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.publish?.length && { publish: publicationsOf(run) }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),

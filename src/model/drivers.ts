@@ -10,6 +10,7 @@ export const driverFields = [
   'restart_policy',
   'sandbox',
   'working_dir',
+  'image_volumes',
   'files',
   'tmpfs',
   'ipv6',

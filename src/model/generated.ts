@@ -84,6 +84,24 @@ export type Hostname = string;
  */
 export type ListeningPorts = Port[];
 /**
+ * Its container has volumes of `run.image_volumes`, so it ends before its successor starts. Observed by the agent.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "has_image_volumes".
+ */
+export type HasImageVolumes = boolean;
+/**
+ * The volumes of `run.image_volumes` that have data. Observed by the agent.
+ *
+ * @maxItems 32
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "written_volumes".
+ *
+ * Items: Name of a volume.
+ */
+export type WrittenVolumes = string[];
+/**
  * A way to run an app.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -384,6 +402,10 @@ export interface Run {
      */
     content?: string;
   }[];
+  /**
+   * Keeps each `VOLUME` of the image that has no mount, in a volume of the slot whose name begins with this text and `.at.`. It binds the slot to its node once the app has written to it.
+   */
+  image_volumes?: string;
   /**
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
@@ -1379,6 +1401,8 @@ export interface InstanceReport {
    */
   container_id?: string;
   listening_ports?: ListeningPorts;
+  has_image_volumes?: HasImageVolumes;
+  written_volumes?: WrittenVolumes;
   /**
    * Last exit code of its app, if it has ended.
    */
@@ -1801,13 +1825,17 @@ export interface NodeReport {
    */
   images?: string[];
   /**
-   * Named volumes that the agent has created, or is about to; absent if they are unknown.
+   * Named volumes that the agent has created, or is about to; absent if they are unknown, or too many.
    *
    * @maxItems 256
    *
    * Items: Name of a volume.
    */
   volumes?: string[];
+  /**
+   * The cluster's `epoch` when the agent listed all its volumes; absent for epoch 0.
+   */
+  volumes_epoch?: number;
   /**
    * Conditions that hold now.
    *
@@ -2025,6 +2053,10 @@ export interface Node {
    * Items: Name of a volume.
    */
   unrecorded_volumes?: string[];
+  /**
+   * The last `epoch` of the cluster in which its agent reported all its volumes. While it is lower than the cluster's, new slots with volumes wait.
+   */
+  volumes_epoch?: number;
   /**
    * Conditions that hold now.
    *
@@ -2288,6 +2320,8 @@ export interface ServiceInstance {
    */
   container_id?: string;
   listening_ports?: ListeningPorts;
+  has_image_volumes?: HasImageVolumes;
+  written_volumes?: WrittenVolumes;
   /**
    * Other ports that its assignment uses on the node, which stay known if the assignment becomes unreadable.
    */

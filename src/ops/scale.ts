@@ -1,16 +1,33 @@
 // Changes the number of instances of services.
-import { replicasOf } from '#model/defaults.ts';
+import { hasCommonVolume, replicasOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import type { OpContext } from './context.ts';
 import { type Changed, changeRecord, checkChange, readValid } from './records/change.ts';
 
+/** A scaled service. */
+export interface Scaled extends Changed {
+  /** What the person may not expect. */
+  note?: string;
+}
+
+const apart =
+  'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
+
 /** `replicas`: by service. Starts a stopped service too. Checks all before it writes one; throws `not_found` and `invalid_*`. */
-export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Changed[]> {
+export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
-  for (const [name, count] of requests) checkChange('service', [name], scaled((await readValid(context, 'service', [name])).record, count));
-  const results: Changed[] = [];
-  for (const [name, count] of requests) results.push(await changeRecord(context, 'service', [name], (service) => scaled(service, count)));
+  const noted = new Set<string>();
+  for (const [name, count] of requests) {
+    const { record } = await readValid(context, 'service', [name]);
+    checkChange('service', [name], scaled(record, count));
+    if (count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run)) noted.add(name);
+  }
+  const results: Scaled[] = [];
+  for (const [name, count] of requests) {
+    const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
+    results.push({ ...changed, ...(noted.has(name) && { note: apart }) });
+  }
   return results;
 }
 

@@ -173,6 +173,8 @@ export interface NetworkStore {
 export interface VolumeStore {
   /** Those that this node's agent has created, and those with these names. */
   list(names: ReadonlySet<string>): Promise<EngineVolume[]>;
+  /** The selected volumes, except those of images that are known to have only the image's files. */
+  withData(isSelected: (name: string) => boolean): Promise<string[]>;
   /**
    * Deletes a volume with its data; returns false if there is none. Throws `policy_refused` if this node's agent has not created it, and
    * `conflict` if a unit uses it.

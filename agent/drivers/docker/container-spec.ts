@@ -3,7 +3,8 @@
 // driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/unit-names.ts';
-import type { ContainerOptions } from '#model/defaults.ts';
+import { type ContainerOptions, volumeOfSlot } from '#model/defaults.ts';
+import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
 import type { Publication, Run } from '#model/generated.ts';
 import type { UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
@@ -51,6 +52,18 @@ function volumeMount(
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: hidesImage, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+}
+
+/** The volumes that the image declares, and at whose paths the container has no mount. */
+export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
+  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, volumes } = spec;
+  if (!names) return [];
+  const mounted = [...[...volumes, ...secretFiles].map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path)];
+  return unmountedPaths(Object.keys(declared ?? {}), mounted).map((target) => ({
+    source: volumeOfSlot(volumeAt(names.prefix, target), names.slot),
+    target,
+    readOnly: false,
+  }));
 }
 
 /** The engine rejects more CPUs than it has. */
@@ -237,13 +250,16 @@ export function containerBody(
 }
 
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */
-export function fillContainerBody({ image = '', labels }: UnitSpec, source: string, target: string): ContainerCreateOptions {
+export function fillContainerBody({ image = '', labels }: UnitSpec, volume?: { source: string; target: string }): ContainerCreateOptions {
   return {
     Image: image,
     // No agent takes it for an app, whatever labels the image has.
     Labels: Object.fromEntries(Object.values(labelNames).map((name) => [name, ''])),
     Entrypoint: ['never-started'],
-    HostConfig: { NetworkMode: 'none', Mounts: [volumeMount({ source, target, readOnly: false, hidesImage: true }, labels, false)] },
+    HostConfig: {
+      NetworkMode: 'none',
+      Mounts: volume ? [volumeMount({ ...volume, readOnly: false, hidesImage: true }, labels, false)] : [],
+    },
   };
 }
 

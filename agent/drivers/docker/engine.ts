@@ -26,7 +26,7 @@ import { outputBytes, outputOf } from '#agent/processes/output.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
-import { containerBody, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
+import { containerBody, healthcheckOf, imageVolumesOf, labelNames, labelsOf } from './container-spec.ts';
 import { readEnvFile } from '#agent/drivers/env-file.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
@@ -248,9 +248,11 @@ class DockerEngine implements ContainerEngine {
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
-    const id = await this.#targets.forCreate(spec, async () => {
-      await fillVolumes(this.#work, this.#options.archives, spec);
-      return this.#mounts.forCreate(spec, (safe) => this.#createWithFiles(safe, secretEnv));
+    const ofImage = spec.imageVolumes ? imageVolumesOf(spec, await this.images.configOf(spec.image)) : [];
+    const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
+    const id = await this.#targets.forCreate(whole, async () => {
+      await fillVolumes(this.#work, this.#options.archives, whole);
+      return this.volumes.marking(ofImage, () => this.#mounts.forCreate(whole, (safe) => this.#createWithFiles(safe, secretEnv)));
     });
     if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
     return id;

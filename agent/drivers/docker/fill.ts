@@ -9,31 +9,37 @@ import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
+import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 
 /** Throws `process_failed` if an archive is missing. The caller must create no other container with these volumes meanwhile. */
 export async function fillVolumes(docker: Docker, archives: Archives | undefined, spec: UnitSpec): Promise<void> {
-  for (const { content: sha256, source: volume, target } of spec.volumes) {
+  for (const { content: sha256, sentFor, source: volume, target } of spec.volumes) {
     if (volume.startsWith('/')) continue;
     const name = `photoncloud-fill-${sha256Hex(volume).slice(0, 24)}`;
     const container = docker.getContainer(name);
     try {
+      if (await exists(docker.getContainer(`${name}-refused`))) await discard(docker, name, volume);
       const isInterrupted = await exists(container);
       if (!isInterrupted && (sha256 === undefined || (await exists(docker.getVolume(volume))))) continue;
-      if (sha256 === undefined)
-        throw new PhotonError('process_failed', `the volume ${volume} is filled only in part`, {
-          next: 'Deploy the stack again that sends its files',
-        });
-      const file = await archives?.find({ volume, sha256 });
-      if (file === undefined)
-        throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {
-          next: 'Run photoncloud-ctl stack deploy again. If it says that local changes were not sent, first run photoncloud-ctl volume release SERVICE/SLOT',
+      const file = sha256 === undefined ? undefined : await archives?.find({ volume, sha256 });
+      if (sha256 === undefined || file === undefined)
+        throw new PhotonError('process_failed', `this node has not received ${isInterrupted ? 'all' : 'the'} files for ${target}`, {
+          next: howToSend(sentFor),
         });
       if (!isInterrupted) await createFiller(docker, name, spec, volume);
       const { HostConfig: host } = await container.inspect();
-      await container.putArchive(createReadStream(file), { path: dirname(host.Mounts?.[0]?.Target ?? '') });
+      try {
+        await container.putArchive(createReadStream(file), { path: dirname(host.Mounts?.[0]?.Target ?? '') });
+      } catch (error) {
+        // Without an answer, Docker may still be unpacking.
+        if (statusOf(error) === undefined) throw error;
+        await docker.createContainer({ name: `${name}-refused`, ...fillContainerBody(spec) });
+        await discard(docker, name, volume);
+        throw error;
+      }
       // `v` removes only the empty volumes that the image declares.
       await container.remove({ v: true });
       await archives?.remove({ volume, sha256 });
@@ -43,12 +49,25 @@ export async function fillVolumes(docker: Docker, archives: Archives | undefined
   }
 }
 
+function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): string {
+  const release = `to start with the local files, without the data that the app wrote, first run ${releaseVolumeCommand(slot)}`;
+  return `Beside the compose file, run photoncloud-ctl stack deploy ${stack}. If it says that local changes were not sent: ${release}`;
+}
+
+/** Docker deletes a volume only after its container. Meanwhile a second one, without the volume, says that it is not filled. */
+async function discard(docker: Docker, name: string, volume: string): Promise<void> {
+  const [filler, partial, marker] = [docker.getContainer(name), docker.getVolume(volume), docker.getContainer(`${name}-refused`)];
+  if (await exists(filler)) await filler.remove({ v: true });
+  if (await exists(partial)) await partial.remove();
+  await marker.remove({ v: true });
+}
+
 /** Creates the container, and with it the volume, which must not exist yet. */
 async function createFiller(docker: Docker, name: string, spec: UnitSpec, volume: string): Promise<void> {
   // At a known path, a link or a volume of the image would divert the files.
   const target = `/.photoncloud-fill-${randomUUID()}/${archiveRoot}`;
   try {
-    await docker.createContainer({ name, ...fillContainerBody(spec, volume, target) });
+    await docker.createContainer({ name, ...fillContainerBody(spec, { source: volume, target }) });
   } catch (error) {
     // Docker keeps the empty volume, which would count as filled. It refuses the removal if the container exists after all.
     await Promise.allSettled([docker.getVolume(volume).remove()]);

@@ -1,5 +1,6 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
+import { volumePrefixOf } from '#model/slot-volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/shared/unit.ts';
@@ -50,6 +51,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
   const startedAt = Date.parse(found.State.StartedAt);
   const endedAt = Date.parse(found.State.FinishedAt);
   const health = state === 'running' ? healthOf(found) : undefined;
+  const imageVolumes = found.HostConfig.Mounts?.map(({ Source }) => Source).filter((source) => volumePrefixOf(source) !== undefined);
   return {
     id: found.Id,
     labels: labelsOf(found.Config.Labels),
@@ -64,6 +66,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     ...(found.HostConfig.NetworkMode === 'host' && { hasHostNetwork: true as const }),
     ...(resolvConf === undefined ? {} : { resolvConf }),
     ...(dns.length === 0 ? {} : { dns }),
+    ...(imageVolumes?.length && { imageVolumes }),
     ...(health && { health }),
   };
 }

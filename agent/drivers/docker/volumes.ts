@@ -1,10 +1,13 @@
 // Named volumes of the Docker engine.
 // Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
 // and none that a container uses, running or not.
+import { rm, stat, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
-import type { EngineVolume, VolumeStore } from '#platform/ports.ts';
+import type { EngineVolume, UnitSpec, VolumeStore } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 
@@ -24,7 +27,11 @@ export class DockerVolumes implements VolumeStore {
     this.#options = options;
   }
 
-  async list(names: ReadonlySet<string>): Promise<EngineVolume[]> {
+  list(names: ReadonlySet<string>): Promise<EngineVolume[]> {
+    return this.#select(({ isOwn, name }) => isOwn || names.has(name));
+  }
+
+  async #select(isSelected: (volume: EngineVolume) => boolean): Promise<EngineVolume[]> {
     try {
       const [{ Volumes: volumes }, host] = await Promise.all([this.#docker.listVolumes(), this.#options.host()]);
       return volumes
@@ -33,10 +40,29 @@ export class DockerVolumes implements VolumeStore {
           isOwn: this.#isOwn(volume),
           ...(host === hostname() && { path: volume.Mountpoint }),
         }))
-        .filter(({ isOwn, name }) => isOwn || names.has(name));
+        .filter(isSelected);
     } catch (error) {
       throw engineError(error, 'list the volumes');
     }
+  }
+
+  async withData(isSelected: (name: string) => boolean): Promise<string[]> {
+    const written: string[] = [];
+    for (const { name, path } of await this.#select((volume) => isSelected(volume.name)))
+      if (path === undefined || !(await isUnwritten(path))) written.push(name);
+    return written;
+  }
+
+  /** Calls `create`, and marks the volumes that it has created as unwritten. Docker copies the image's files into them meanwhile. */
+  async marking<T>(volumes: UnitSpec['volumes'], create: () => Promise<T>): Promise<T> {
+    if (volumes.length === 0) return create();
+    const existing = (): Promise<EngineVolume[]> => this.#select(({ name }) => volumes.some(({ source }) => source === name));
+    const before = (await existing()).map(({ name }) => name);
+    const result = await create();
+    // Without its mark, a volume counts as written.
+    for (const { name, path } of await existing().catch(() => []))
+      if (path !== undefined && !before.includes(name)) await writeFile(markOf(path), '').catch(() => undefined);
+    return result;
   }
 
   async remove(name: string): Promise<boolean> {
@@ -79,6 +105,22 @@ export class DockerVolumes implements VolumeStore {
     const { cluster, node } = labelsOf(labels);
     return cluster === clusterId && node === nodeId;
   }
+}
+
+/** Beside the volume's directory: no container sees it, and Docker deletes it with the volume. */
+function markOf(path: string): string {
+  return join(path, '../photoncloud-unwritten');
+}
+
+/** The directory itself does not count: many entrypoints change its owner. */
+async function isUnwritten(path: string): Promise<boolean> {
+  const mark = markOf(path);
+  if (!(await stat(mark).catch(() => undefined))) return false;
+  const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-cnewer', mark, '-printf', 'x', '-quit']).catch(() => undefined);
+  if (found?.status === 0 && found.out === '') return true;
+  // Each later check would read the same directories again.
+  await rm(mark, { force: true });
+  return false;
 }
 
 export function notOwn(name: string): PhotonError {

@@ -112,6 +112,7 @@ export class SimulatedDocker {
       },
       volumes: {
         list: (names) => pass('volumes', () => this.#volumesOf(names, identity)),
+        withData: (isSelected) => pass('volumes', () => [...this.volumes.keys()].filter(isSelected)),
         remove: (name) => pass('removeVolume', () => this.#removeVolume(name, identity)),
       },
       subscribe: (onChange) => {

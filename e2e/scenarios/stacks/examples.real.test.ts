@@ -74,7 +74,7 @@ test('no container restarts with PhotonCloud and dockerd', async () => {
 
 test('a drain moves the services without volumes', async () => {
   const { cluster } = scene;
-  const services = [...deployed.values()].flat().filter(({ run }) => (run?.volumes ?? []).length === 0);
+  const services = [...deployed.values()].flat().filter(({ run }) => (run?.volumes ?? []).length === 0 && !run?.image_volumes);
   const onFirst = async (): Promise<string[]> => {
     const found = (await instances(cluster)).filter(
       ({ node_id: node, service }) => node === 'node-1' && services.some(({ name }) => name === service),

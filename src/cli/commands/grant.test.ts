@@ -283,7 +283,11 @@ test('a stack asks once for all its services, before it writes one', async () =>
   const services = 'setup: { image: setup }, web: { image: web, expose: [80], privileged: true, oom_score_adj: 1, ';
   writeFileSync(file, `services: { ${services}depends_on: { setup: { condition: service_completed_successfully } } } }`);
   const deploy = (...flags: string[]) => run(context, ['stack', 'deploy', 'shop', '-f', file, ...flags]);
-  await expect(deploy('--dry-run'), 0, /service\/shop-web asks for access to the machine:\n {2}- a privileged container/);
+  await expect(
+    deploy('--dry-run'),
+    0,
+    /service\/shop-web asks for access to the machine:\n.* shop_web\.at\.\*.*\n {2}- a privileged container/,
+  );
   await refused(context, deploy, /a privileged container: full control of the machine/);
   const text = await expect(deploy(allow), 0, /grant\/shop-web created/);
   assert.equal(text.match(/oom_score_adj is ignored/g)?.length, 1);

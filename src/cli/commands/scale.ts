@@ -17,6 +17,7 @@ export function addScaleCommand(program: Command, action: Action): void {
         const named = requests.map(async ([name, count]) => [await completeName(context, { name }), count] as const);
         const replicas = Object.fromEntries(await Promise.all(named));
         const results = await scaleServices(context, { replicas });
+        for (const { id, note } of results) if (note) context.terminal.err(`service/${id}: ${note}\n`);
         return finishChanges(context, results, ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`, wait);
       }),
     );

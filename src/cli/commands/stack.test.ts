@@ -153,22 +153,16 @@ test('stacks that share a network may call each other, until one of them leaves 
   assert.deepEqual(await between(), []);
 });
 
-test('a volume that the image declares gets a name, and keeps it while the next image cannot be read', async () => {
+test('a service keeps the volumes of its image if that declares one or cannot be read, and from then on', async () => {
   const context = await cluster();
-  const volumesWith = async (image: string): Promise<unknown> => {
-    await deploy(context, `services: { mq: { image: "${image}", expose: [1], privileged: true } }`, ['--allow-host-access']);
-    return (await list<Service>(context, 'service'))[0]?.run?.volumes;
+  const keptWith = async (...images: string[]): Promise<unknown> => {
+    const [mq, web] = images.map((image) => `{ image: "${image}", expose: [1] }`);
+    assert.equal(await deploy(context, `services: { mq: ${mq}, web: ${web} }`, ['--allow-host-access']), 0);
+    return (await list<Service>(context, 'service')).map(({ run }) => run?.image_volumes);
   };
-  const first = await volumesWith('queue:1');
-  assert.deepEqual(first, [{ source: 'shop_mq_queue_06f50bea', target: '/queue', per_slot: true }]);
-  assert.deepEqual(await volumesWith('127.0.0.1:1/queue:2'), first);
-  assert.match(context.printed.err, /could not read the volumes of 127.0.0.1:1\/queue:2 .*: pull the image/);
-});
-
-test('if an image with a build cannot be read, the advice is to build it', async () => {
-  const context = await cluster();
-  await deploy(context, 'services: { web: { build: ., image: "127.0.0.1:1/web" } }', ['--dry-run']);
-  assert.match(context.printed.err, /could not read the volumes of .*: deploy with --build\n/);
+  assert.deepEqual(await keptWith('queue:1', 'web'), ['shop_mq', undefined]);
+  assert.deepEqual(await keptWith('127.0.0.1:1/queue:2', '127.0.0.1:1/web'), ['shop_mq', 'shop_web']);
+  assert.deepEqual(await keptWith('queue:1', 'web'), ['shop_mq', 'shop_web']);
 });
 
 test('a service that was scaled and scaled back is unchanged, without differences', async () => {
@@ -178,6 +172,16 @@ test('a service that was scaled and scaled back is unchanged, without difference
   for (const replicas of [2, 1]) await ctl(context, 'scale', `web=${replicas}`);
   await deploy(context, yaml);
   assert.match(context.printed.out, /= service\/shop-web unchanged\n$/);
+});
+
+test('scale says that new replicas do not share a volume between machines', async () => {
+  const context = await cluster();
+  await deploy(context, shop);
+  context.printed.err = '';
+  await ctl(context, 'scale', 'web=2', 'db=1');
+  assert.equal(context.printed.err, '');
+  await ctl(context, 'scale', 'web=3', 'db=2');
+  assert.match(context.printed.err, /^service\/shop-db: replicas on different machines do not share a volume; [^\n]*\n$/);
 });
 
 test('a service of the same name that belongs to another stack or to none is never changed', async () => {

@@ -109,8 +109,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `${volume === undefined ? 'to let it move' : 'to start elsewhere without its data'}: ${release}; or scale the service down`,
   data_apart: ({ edit }) =>
     `give one of its volumes another name: ${edit}; or copy the data to one node, and write it into the volume records`,
-  data_unrecorded: (_, { volume }) =>
-    `name the node with its data, or another node to start without it: photoncloud-ctl volume bind ${volume} NODE`,
+  data_unrecorded: (_, { nodes, volume }) =>
+    `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
+  data_unreported: (_, { volume }) =>
+    `repair or delete these nodes; one that runs has too many volumes to report, so delete unused ones; or name its node: photoncloud-ctl volume bind ${volume} NODE`,
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',

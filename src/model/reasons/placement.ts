@@ -20,8 +20,12 @@ export const placementReasons = {
   data_apart: row({ volumes: 'texts' }, ({ volumes }) => `its volumes have data on different nodes: ${volumes.join(', ')}`),
   /** `volumes`: such as `db-data on node-1`. `volume`: the service and slot. */
   data_unrecorded: row(
-    { volumes: 'texts', volume: 'text' },
+    { volumes: 'texts', nodes: 'texts', volume: 'text' },
     ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
+  ),
+  data_unreported: row(
+    { nodes: 'texts', volume: 'text' },
+    ({ nodes }) => `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
   ),
   // One node.
   node_closed: row({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),

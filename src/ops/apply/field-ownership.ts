@@ -46,6 +46,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     images: 'agent',
     volumes: 'agent',
     unrecorded_volumes: 'controller',
+    volumes_epoch: 'agent',
     api_port: 'agent',
   },
   instance: {
@@ -71,6 +72,8 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     restarts: 'agent',
     container_id: 'agent',
     listening_ports: 'agent',
+    has_image_volumes: 'agent',
+    written_volumes: 'agent',
     image_digest: 'agent',
     local_ports: 'controller',
     job: 'controller',

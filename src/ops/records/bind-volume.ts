@@ -1,21 +1,28 @@
 // Records which node has the data of a slot, if no record says so.
-import { dataVolumes, runOfSlot } from '#model/defaults.ts';
+import { runOfSlot } from '#model/defaults.ts';
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
 import { timestamp } from '#model/time.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
+import { mostSources } from '#plan/volumes/placement.ts';
+import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import { type Changed, readValid, validated } from './change.ts';
 import { parseWholeIds } from './kinds.ts';
 import { readOne } from './read.ts';
 
-/** Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or writes no volume. */
+/** Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or has no volume. */
 export async function bindVolume(context: OpContext, { node, slot: id }: { slot: string; node: string }): Promise<Changed> {
   const [service = '', slot = ''] = parseWholeIds('volume', id);
-  const [{ record }] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
-  const sources = [...new Set(dataVolumes(runOfSlot(record.run, Number(slot))).map(({ source }) => source))];
-  if (sources.length === 0) throw new PhotonError('invalid_argument', `service/${service} has no writable volume`);
+  const [{ record }, found] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
+  const subject = { run: record.run, slot: Number(slot) };
+  const named = volumesWithData(runOfSlot(subject.run, subject.slot)).map(({ source }) => source);
+  if (named.length === 0 && subject.run?.image_volumes === undefined)
+    throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
+  const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
+  const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
   if (await readOne(context, 'volume', [service, slot]))
     throw new PhotonError('invalid_argument', `${id} is bound to a node already`, {
       next: `To change that: photoncloud-ctl edit volume ${id}`,

@@ -101,7 +101,7 @@ test('each service with the name of a built image runs its id, with its volumes;
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, ...images };
   const { events, result } = await collect(convertBundle({}, { bundle, stack: 'shop' }));
   assert.partialDeepStrictEqual(result, [
-    { run: { image: own, volumes: [{ target: '/data' }] } },
+    { run: { image: own, image_volumes: 'shop_web' } },
     { run: { image: own } },
     { run: { image: 'db' } },
   ]);

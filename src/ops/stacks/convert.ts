@@ -2,6 +2,7 @@
 import { checkBundle, type ComposeBundle, imagesOf, inputOf, isRefused } from '#compose/bundle.ts';
 import { type ComposeInput, type Conversion, convertCompose } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
+import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
@@ -19,18 +20,15 @@ export interface ConvertInput {
   environment?: MTLSPolicy['environment'] | undefined;
 }
 
-/** The volumes that only stored records name, because their image could not be read: the target of each, by its name. */
-export type AssumedVolumes = ReadonlyMap<string, string>;
-
 /**
- * Yields the findings and returns the records. If the volumes of an image are unknown, uses those of the `running` services with another
- * version of it. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the findings if a key is refused.
+ * Yields the findings and returns the records. Throws `invalid_argument` for an invalid name or bundle, and `invalid_record` after the
+ * findings if a key is refused.
  */
 export async function* convertRecords(
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
-): AsyncGenerator<FindingEvent | MessageEvent, Conversion & { assumed: AssumedVolumes }> {
+): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
@@ -41,7 +39,7 @@ export async function* convertRecords(
     ...(stack !== undefined && { stack }),
   };
   const first = convertCompose(input);
-  const imageVolumes = yield* readImageVolumes(bundle, first, running);
+  const imageVolumes = imageVolumesOf(bundle, first, running);
   const places = place && !isRefused(first) && { places: yield* place(first) };
   const result = convertCompose({ ...input, imageVolumes, ...places });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
@@ -49,36 +47,16 @@ export async function* convertRecords(
   // Other names stay: a deployer could have pinned them in the running services.
   const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
   const services = result.services.map((service) => withBuiltImage(service, ids));
-  return { ...result, services, assumed: assumedVolumes(bundle, first, result) };
+  return { ...result, services };
 }
 
-/** `named`: the conversion without the volumes of images. */
-function assumedVolumes({ image_volumes: known = {} }: ComposeBundle, named: Conversion, { services }: Conversion): AssumedVolumes {
-  const own = new Set(named.services.flatMap(({ run }) => run?.volumes ?? []).map(({ source }) => source));
-  const volumes = services.flatMap(({ run }) => (Array.isArray(ownField(known, run?.image ?? '')) ? [] : (run?.volumes ?? [])));
-  return new Map(volumes.filter((one) => one.per_slot && !own.has(one.source)).map(({ source, target }) => [source, target]));
-}
-
-/** If an image can't be read, its services keep the volumes that they have. */
-function* readImageVolumes(
-  { image_volumes: known = {} }: ComposeBundle,
-  converted: Conversion,
-  running: readonly Service[],
-): Generator<MessageEvent, Map<string, readonly string[]>> {
-  const paths = new Map<string, readonly string[]>();
-  const unread = new Map<string, string>();
-  for (const image of imagesOf(converted)) {
-    const declared = ownField(known, image) as (typeof known)[string] | undefined;
-    const names = converted.services.filter(({ run }) => run?.image === image).map(({ name }) => name);
-    const had = running.filter(({ name }) => names.includes(name)).flatMap(({ run }) => run?.volumes ?? []);
-    paths.set(image, Array.isArray(declared) ? declared : had.filter((volume) => volume.per_slot).map(({ target }) => target));
-    if (declared && !Array.isArray(declared)) unread.set(image, `${image} (${declared.error})`);
-  }
-  const isBuilt = (name: string): boolean => converted.builds.some(({ image }) => image === name);
-  const fix = [...unread.keys()].every(isBuilt) ? 'deploy with --build' : 'pull the image on this machine, and deploy again';
-  const next = `An update loses the data in a VOLUME that no service mounts yet: ${fix}`;
-  if (unread.size > 0) yield { type: 'warning', message: `could not read the volumes of ${[...unread.values()].join(', ')}. ${next}` };
-  return paths;
+function imageVolumesOf(bundle: ComposeBundle, converted: Conversion, running: readonly Service[]): Map<string, ImageVolumes> {
+  const keeping = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
+  const of = (image: string): ImageVolumes => ({
+    paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
+    wasKept: converted.services.some(({ name, run }) => run?.image === image && keeping.includes(name)),
+  });
+  return new Map(imagesOf(converted).map((image) => [image, of(image)]));
 }
 
 function checkStackName(name: string): void {

@@ -26,13 +26,12 @@ import { isComplete, type Written } from '#ops/records/written.ts';
 import { currentRevision } from '#ops/rollouts.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 import { serviceRows } from '#ops/wait/services.ts';
-import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { currentRun, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
-import { type AssumedVolumes, convertRecords } from './convert.ts';
+import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -48,7 +47,7 @@ export interface DeployInput extends Consent {
 async function* planStack(
   context: StackContext,
   { bundle, prune, stack }: DeployInput,
-): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed; assumed: AssumedVolumes }> {
+): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed }> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
@@ -68,7 +67,6 @@ async function* planStack(
     changes,
     present,
     placed,
-    assumed: converted.assumed,
     left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
   };
 }
@@ -91,12 +89,11 @@ export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { assumed, changes, left, placed, present } = yield* planStack(context, input);
+  const { changes, left, placed, present } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
   refuseUnseenImages(changes, grants, Object.values(built));
-  refuseAssumedVolumes(grants, assumed);
   refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   if (Object.keys(built).length > 0) {
@@ -181,20 +178,6 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
         where: manifest.name,
         next: 'Add --build, so that the grant is for an image that you have built',
       });
-  }
-}
-
-/** A deployer may have named such a volume and filled it, to replace the programs of a granted service. */
-function refuseAssumedVolumes(grants: readonly GrantChange[], assumed: AssumedVolumes): void {
-  for (const { after, before, service } of grants) {
-    const added = after?.access.filter((one) => !before?.access.includes(one)) ?? [];
-    const [, target] = [...assumed].find(([name]) => added.includes(`data:${name}`)) ?? [];
-    if (target === undefined) continue;
-    const problem = `no grant covers the volume at ${escapeInvisible(target)}, and its image could not be read`;
-    throw new PhotonError('invalid_argument', `${problem}; nothing was written`, {
-      where: nameOf('service', [service]),
-      next: 'Pull or build the image on this machine, and deploy again',
-    });
   }
 }
 

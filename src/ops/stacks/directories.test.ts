@@ -178,8 +178,8 @@ test('a volume that a deployer has written replaces no read-only directory of a 
 
 test("if an image can't be read, a deployer's record adds no volume to a granted service", async () => {
   const { context, deploy } = await cluster('/data', 'privileged: true, ');
-  await putAs(context, key, prepared({ source: 'any', target: '/usr/local/bin', per_slot: true }));
-  await assert.rejects(deploy({}), { code: 'invalid_argument', message: /no grant covers the volume at \/usr\/local\/bin/ });
-  await putAs(context, key, prepared({ source: 'any', target: '/data', per_slot: true }));
-  assert.equal((await deploy({})).record.run?.volumes?.length, 1);
+  const record = prepared({ source: 'any', target: '/usr/local/bin', per_slot: true });
+  await putAs(context, key, { ...record, run: { ...record.run, image_volumes: 'prepared' } });
+  const { run } = (await deploy({})).record;
+  assert.deepEqual([run?.volumes?.map(({ target }) => target), run?.image_volumes], [['/data'], 'shop_web']);
 });

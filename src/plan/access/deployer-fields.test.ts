@@ -17,7 +17,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
-      run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port`,
+      run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port run.image_volumes`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal

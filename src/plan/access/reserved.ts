@@ -2,6 +2,7 @@
 // Guarantees: a volume is reserved also if it leads to a granted service only through other services. A grant for later revisions reserves
 // only for its previous ones: every deployer has its access already.
 import type { Grant, Run, Service } from '#model/generated.ts';
+import { volumeAt, volumePrefixOf } from '#model/slot-volumes.ts';
 import { parseAccess } from './host-access.ts';
 
 /** Sorted, so that equal reservations are equal as JSON. */
@@ -53,13 +54,20 @@ function claimOf({ access, later_revisions: isLater, previous = [], service }: H
   const own = isLater ? [] : access;
   const all = [...own, ...previous.flatMap((one) => one.access)];
   // An external volume that does not exist yet could be created by a confined service.
-  const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [value] : []));
+  const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [reservedName(value)] : []));
   return { service, volumes, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
 }
 
-/** The cluster's volumes that a run spec mounts, by name. */
-export function clusterVolumesOf({ volumes = [] }: Run): string[] {
-  return [...new Set(volumes.flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : [source])))];
+/** Only the agent knows which volumes an image declares, so a grant reserves all with their prefix. */
+function reservedName(volume: string): string {
+  const prefix = volumePrefixOf(volume);
+  return prefix === undefined ? volume : `${prefix}.at.*`;
+}
+
+/** The cluster's volumes that a run spec mounts, as a grant names them. */
+export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): string[] {
+  const named = volumes.flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : [source]));
+  return [...new Set([...named, ...(prefix === undefined ? [] : [volumeAt(prefix, '/')])].map(reservedName))];
 }
 
 /** The aliases of a service that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its name starts. */

@@ -375,8 +375,10 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
         ...(file && { isFile: true }),
         ...((origin ?? content) && { hidesImage: true }),
         ...(content && { content }),
+        ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${assignment.slot ?? 0}` } }),
       }),
     ),
+    ...(run.image_volumes !== undefined && { imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 } }),
     ...(app &&
       listens(assignment) &&
       !isOnHost &&

@@ -21,6 +21,7 @@ import { timestamp } from '#model/time.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
+import { mostSources } from '#plan/volumes/placement.ts';
 import { sameJson } from '#model/json.ts';
 import { observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
@@ -155,6 +156,9 @@ export interface InstanceFacts {
   imageDigest?: string;
   /** The ports at which its container listens now. */
   listening?: readonly number[];
+  /** Whether its container has volumes of its image, and those with data. */
+  hasImageVolumes?: boolean;
+  writtenVolumes?: readonly string[] | undefined;
 }
 
 /** The record with what the agent observes now. */
@@ -164,6 +168,8 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
+  if (facts.hasImageVolumes) next.has_image_volumes = true;
+  if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;
   return Object.assign(next, endFacts(verdict.state, facts.taskEnd));
 }
@@ -193,8 +199,7 @@ export interface NodeFacts {
   images?: readonly string[];
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
-  /** Named volumes; absent if they are unknown. */
-  volumes?: string[] | undefined;
+  volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
   /** Absent if the address was not checked. */
   address?: AddressView;
 }
@@ -315,7 +320,7 @@ export function nodeReport(
     policy: snapshot.policy,
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),
-    ...(facts.volumes && { volumes: facts.volumes }),
+    ...facts.volumes,
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
     ...(conditions.length > 0 && { conditions }),

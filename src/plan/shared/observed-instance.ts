@@ -27,11 +27,14 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
     image_digest,
     container_id,
     listening_ports,
+    has_image_volumes,
+    written_volumes,
     exit_code,
     ended_at,
   } = record;
   const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, listening_ports, exit_code, ended_at };
-  return { state, ...Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)) };
+  const volumes = { has_image_volumes, written_volumes };
+  return { state, ...Object.fromEntries(Object.entries({ ...all, ...volumes }).filter(([, value]) => value !== undefined)) };
 }
 
 const mostListeningPorts = 64;

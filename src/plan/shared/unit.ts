@@ -61,6 +61,8 @@ export interface Unit {
   resolvConf?: string;
   /** The container's DNS servers, if the agent chose them when it created the container. */
   dns?: string[];
+  /** Those of its volumes that have the name of one of an image. */
+  imageVolumes?: string[];
   /** Of a running container with a health check of its own, or of its image. */
   health?: UnitHealth;
 }
@@ -96,6 +98,8 @@ interface UnitVolume {
   hidesImage?: boolean;
   /** SHA-256 of the archive with the files of a new volume. */
   content?: string;
+  /** For advice: the stack that sends the archive, and the instance as `SERVICE/SLOT`. */
+  sentFor?: { stack: string; slot: string };
 }
 
 /** Everything that an engine needs to create a unit, with all defaults resolved. */
@@ -111,6 +115,8 @@ export interface UnitSpec {
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
   isConfined?: boolean;
   volumes: UnitVolume[];
+  /** The names for the volumes that the image declares. Absent: the engine gives each container new ones. */
+  imageVolumes?: { prefix: string; slot: number };
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
   publish?: PublishedPort;
   /** The same for extra ports. */

@@ -21,7 +21,7 @@ export interface OneOff {
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
 const notInherited = [...serviceOnly, 'aliases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
-const notInheritedOfRun = ['args', 'command', 'host_port', 'publish', 'restart_policy'];
+const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy'];
 
 function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;

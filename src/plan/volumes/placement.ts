@@ -1,26 +1,40 @@
 // Volumes: a slot whose instance has writable local volumes returns to the node with the data, or waits for that node. A slot without data
 // starts where the services are with which it shares a volume (shared-volumes.ts).
-// Guarantees: the transaction that creates the first instance with data also writes the volume record. The record outlives instances and
-// services. If the operator deletes the record or the node, the slot starts on another node without the data.
+// Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of an
+// image, the one that copies the report of their data. The record outlives instances and services. If the operator deletes the record or
+// the node, the slot starts on another node without the data.
 import { dataVolumes, shareableVolumes, runOfSlot } from '#model/defaults.ts';
-import type { Assignment, Volume } from '#model/generated.ts';
+import type { Entry } from '#model/entry.ts';
+import type { Assignment, ServiceInstance, Volume } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type Explained, explain } from '#model/reasons.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
 import { timestamp } from '#model/time.ts';
 import { sameJson } from '#model/json.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
-import { unrecordedFor } from './unrecorded.ts';
+import { whyDataMayExist } from './unrecorded.ts';
 
-const mostSources = 32;
+/** Of a volume record. */
+export const mostSources = 32;
+
+/** Whether an instance may write data that stays on its node. */
+export function mayWrite(run: Subject['run']): boolean {
+  return dataVolumes(run).length > 0 || run?.image_volumes !== undefined;
+}
+
+/** Whether an instance is known to have volumes to which it can write. */
+export function hasWritableVolumes({ has_image_volumes: hasImageVolumes }: ServiceInstance, run: Subject['run']): boolean {
+  return (hasImageVolumes === true && run?.image_volumes !== undefined) || dataVolumes(run).length > 0;
+}
 
 /** Whether data binds an instance to its node. A broken record counts as data. */
 export function isTied({ clusterId, invalid, volumes }: ClusterTables, assignment: Assignment | undefined): boolean {
   if (!assignment || assignment.job) return false;
   const { node_id: node, run, service, slot } = assignment;
-  if (dataVolumes(run).length === 0) return slot !== undefined && readsOwnData(volumes, { service, slot, run }, { node, run });
+  if (!mayWrite(run)) return slot !== undefined && readsOwnData(volumes, { service, slot, run }, { node, run });
   if (slot === undefined || invalid.has(keyOf(clusterId, 'volume', service, String(slot)))) return true;
   return volumes.get(service)?.get(String(slot))?.record.node_id === node;
 }
@@ -35,8 +49,9 @@ function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }:
 
 /** The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it. */
 export function tiesOf(context: PlanContext, assignment: Assignment | undefined): string[] {
-  if (!assignment || assignment.job || assignment.slot === undefined || !assignment.run?.volumes?.length) return [];
+  if (!assignment || assignment.job || assignment.slot === undefined) return [];
   const { node_id: node, run, service, slot } = assignment;
+  if (!run?.volumes?.length && !mayWrite(run)) return [];
   const { tables } = context.snapshot;
   const isOwn = isTied(tables, assignment);
   // The data of the slot is elsewhere.
@@ -47,15 +62,22 @@ export function tiesOf(context: PlanContext, assignment: Assignment | undefined)
 /** Where the next instance of a slot must run because of its volumes. `previous`: as for `SharedVolumes.homeOf`. */
 export function dataHomeOf(context: PlanContext, subject: Subject, previous?: Previous): SharedHome | undefined {
   const { run, service, slot } = subject;
-  if (dataVolumes(run).length > 0 || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
+  if (mayWrite(run) || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
     const node = homeOf(context, service, slot);
     if (node !== undefined) return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
     const key = context.key('volume', service, String(slot));
     if (context.snapshot.tables.invalid.has(key)) return { unreadable: key };
-    const unrecorded = unrecordedFor(context.snapshot.tables, subject);
-    if (unrecorded.length > 0) return { unrecorded, slot: `${service}/${slot}` };
   }
-  return sharedHomeOf(context, subject, previous);
+  const shared = sharedHomeOf(context, subject, previous);
+  // Without a volume record, an instance that has the same volumes shows that the slot runs without data.
+  const isUnchanged = previous && dataVolumes(run).length === 0 && sameJson(volumesOf(previous.run), volumesOf(run));
+  const isShared = shared !== undefined && !('isOptional' in shared);
+  const unrecorded = isUnchanged ? undefined : whyDataMayExist(context.snapshot.tables, subject, isShared);
+  return unrecorded ? { unrecorded } : shared;
+}
+
+function volumesOf(run: Subject['run']): string[] {
+  return [run?.image_volumes ?? '', ...shareableVolumes(run)];
 }
 
 /** Whether a new volume of an instance has its data on another node than the other volumes. */
@@ -75,7 +97,7 @@ export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: 
 /** Why no node can be chosen for the data; undefined if one can. */
 export function whyNoNodeForData(home: SharedHome | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
-  if (home && 'unrecorded' in home) return explain('data_unrecorded', { volumes: home.unrecorded.slice(0, 8), volume: home.slot });
+  if (home && 'unrecorded' in home) return home.unrecorded;
   if (!home || !('unreadable' in home)) return undefined;
   const problem =
     'is invalid, so the node with the data is unknown (to start without the data: photoncloud-ctl volume release SERVICE/SLOT)';
@@ -133,6 +155,35 @@ export function volumeWrites(context: PlanContext, { node_id: node, run, service
     created_at: existing?.created_at ?? timestamp(nowMs),
   };
   return [before ? replace(before, record) : { key, record, expect: 0 }];
+}
+
+/**
+ * The write that records the data which an instance reports in the volumes of its image. It belongs in the transaction that copies the report.
+ * Only the first such report of a slot's newest instance binds the slot: a node neither undoes a release, nor takes a slot back.
+ */
+export function reportedDataWrites(
+  tables: ClusterTables,
+  { assignment, before, after }: { assignment: Assignment; before: Entry<ServiceInstance>; after: ServiceInstance },
+  nowMs: number,
+): RecordWrite[] {
+  const { job, node_id: node, service, slot } = assignment;
+  const written = (after.written_volumes ?? []).filter((name) => isImageVolume(name, assignment));
+  if (job || slot === undefined || written.length === 0) return [];
+  const key = keyOf(tables.clusterId, 'volume', service, String(slot));
+  const found = tables.volumes.get(service)?.get(String(slot));
+  if (found) {
+    const added = written.filter((name) => !found.record.sources.includes(name));
+    const sources = [...found.record.sources, ...added].slice(0, mostSources);
+    return found.record.node_id === node && sources.length > found.record.sources.length
+      ? [replace(found, { ...found.record, sources })]
+      : [];
+  }
+  const others = [...(tables.instances.get(service)?.values() ?? [])].filter(
+    ({ record }) => record.slot === slot && record.node_id !== node,
+  );
+  if (before.record.written_volumes || tables.invalid.has(key) || others.some((one) => one.createRevision > before.createRevision))
+    return [];
+  return [{ key, record: { service, slot: String(slot), node_id: node, sources: written, created_at: timestamp(nowMs) }, expect: 0 }];
 }
 
 /** Deletes the volume records of deleted nodes. */

@@ -1,6 +1,7 @@
 // All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
 import { mountedVolumes, runOfSlot, slotSuffix } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
+import { isImageVolume, volumePrefixOf } from '#model/slot-volumes.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
 
@@ -48,8 +49,18 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
   for (const [node, volumes] of reports)
     for (const { source, ...report } of volumes)
       if (report.is_own || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
+  const ofImages = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
+  for (const assignment of recordsIn(tables.assignments))
+    for (const row of ofImages.filter(({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment))) {
+      row.in_use = true;
+      place(assignment.service, row.volume, row.node_id);
+    }
+  const volumesOf = (run: Run | undefined): string[] => [
+    ...mountedVolumes(run),
+    ...ofImages.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
+  ];
   for (const [name, { record }] of tables.services)
-    for (const source of new Set([record.run, runBefore(tables, name)].flatMap(mountedVolumes))) {
+    for (const source of new Set([record.run, runBefore(tables, name)].flatMap(volumesOf))) {
       const nodes = places.get(`${name} ${source}`);
       // A service that has never run there may start beside the data.
       for (const row of rows.values()) if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);

@@ -5,6 +5,7 @@
 import { dataVolumes, replicasOf, serviceKindOf, shareableVolumes } from '#model/defaults.ts';
 import type { Assignment, Run, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import type { Explained } from '#model/reasons.ts';
 import { isPlaceable, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { normalizePath } from '#model/path.ts';
@@ -13,19 +14,19 @@ import { normalizePath } from '#model/path.ts';
 export interface Subject {
   service: string;
   slot: number;
-  run: Pick<Run, 'volumes'> | undefined;
+  run: Pick<Run, 'image_volumes' | 'volumes'> | undefined;
 }
 
 /**
  * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`: another node is possible.
  * `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume record, which may name the node.
- * `unrecorded`: nodes report data for `slot` that no record names.
+ * `unrecorded`: why a node may have data that no record names.
  */
 export type SharedHome =
   | { node: string; volume: string; isOptional?: true }
   | { apart: string[] }
   | { unreadable: string }
-  | { unrecorded: string[]; slot: string };
+  | { unrecorded: Explained };
 
 /** The instance that another one replaces, if the next one may stay on its node. */
 export interface Previous {

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { timestamp } from '#model/time.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { reportableVolumes } from './unrecorded.ts';
 
 const db = serviceOf('db', { run: { image: 'db:1', volumes: [{ source: 'data', target: '/data' }] } });
 
@@ -11,8 +13,10 @@ function clusterOf(...nodes: string[]): ModelCluster {
   return cluster;
 }
 
-function report(cluster: ModelCluster, node: string, volumes: string[]): void {
-  cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), volumes }, node);
+function report(cluster: ModelCluster, node: string, volumes: string[], epoch?: number): void {
+  const listed = reportableVolumes(volumes);
+  const fields = listed && { volumes: listed, ...(epoch && { volumes_epoch: epoch }) };
+  cluster.put('node-report', { last_heartbeat: timestamp(cluster.nowMs), ...fields }, node);
   cluster.copyReports();
 }
 
@@ -57,4 +61,47 @@ test('a volume that an instance has created delays nothing, also after its relea
   report(cluster, home, ['data']);
   cluster.put('service', db);
   assert.equal(nodesOf(cluster).length, 1);
+});
+
+const waitsFor = (cluster: ModelCluster): string => JSON.stringify(cluster.status('db')?.blocked);
+const many = Array.from({ length: 300 }, (_, at) => `a${at}`);
+
+test('a slot also waits for a volume that it only reads, and for one of its image', () => {
+  const runs = [{ volumes: [{ source: 'data', target: '/data', read_only: true }] }, { image_volumes: 'shop_db' }];
+  for (const run of runs) {
+    const cluster = clusterOf('a', 'b');
+    report(cluster, 'b', ['data', volumeAt('shop_db', '/data')]);
+    cluster.put('service', serviceOf('db', { run: { image: 'db:1', ...run } }));
+    assert.deepEqual(nodesOf(cluster), []);
+    assert.match(waitsFor(cluster), /data_unrecorded/);
+  }
+});
+
+test('after a restore, a new slot with a volume waits until each node has reported all its volumes, and never again', () => {
+  const cluster = clusterOf('a', 'b');
+  for (const node of ['a', 'b']) report(cluster, node, []);
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 2 });
+  cluster.put('service', db);
+  cluster.put('service', serviceOf('web'));
+  report(cluster, 'a', [], 2);
+  for (const [volumes, epoch] of [
+    [[], 1],
+    [[...many, 'data'], 2],
+  ] as const) {
+    report(cluster, 'b', [...volumes], epoch);
+    assert.deepEqual([nodesOf(cluster), cluster.instances('web').length], [[], 1]);
+    assert.match(waitsFor(cluster), /since the store was restored: b"/);
+  }
+  report(cluster, 'b', ['other'], 2);
+  report(cluster, 'b', [], 1);
+  report(cluster, 'a', many, 2);
+  assert.equal(nodesOf(cluster).length, 1);
+});
+
+test('many volumes hide no data that a node has reported', () => {
+  const cluster = clusterOf('a', 'b');
+  report(cluster, 'b', ['data']);
+  report(cluster, 'b', [...many, 'data']);
+  cluster.put('service', db);
+  assert.deepEqual(nodesOf(cluster), []);
 });

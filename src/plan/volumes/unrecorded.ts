@@ -1,52 +1,91 @@
 // Data that nodes have and no record names, as after a restore of the store. Pure.
-// Guarantees: a report attracts no instance, and affects no slot whose node is known. It only lets a new slot wait for an operator.
-import { dataVolumes, runOfSlot } from '#model/defaults.ts';
-import type { Node, Run } from '#model/generated.ts';
+// Guarantees: a report attracts no instance, and affects no slot whose node is known. It only lets a new slot wait for an operator. A
+// missing report does the same, but only from a restore until the node's first whole report.
+import { runOfSlot } from '#model/defaults.ts';
+import type { Node, NodeReport, Run } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { isImageVolume } from '#model/slot-volumes.ts';
 import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { Subject } from './shared.ts';
 
 const mostNames = 256;
 const mostCharacters = 12_000;
+const mostShown = 4;
 const volumeName = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
 
-/** As many of these names as a report may have, sorted. */
-export function reportableVolumes(names: readonly string[]): string[] {
-  let left = mostCharacters;
+/** The names, sorted; undefined if they are too many for a report. A part of them would claim that the others are absent. */
+export function reportableVolumes(names: readonly string[]): string[] | undefined {
   const valid = [...new Set(names)].filter((name) => volumeName.test(name)).sort();
-  return valid.slice(0, mostNames).filter(({ length }) => (left -= length) >= 0);
+  return valid.length > mostNames || valid.join('').length > mostCharacters ? undefined : valid;
 }
 
-/** The cluster's named volumes that an instance mounts. */
-export function namedVolumesOf({ run, slot }: { run?: Pick<Run, 'volumes'> | undefined; slot?: number }): string[] {
+interface Mounting {
+  run?: Subject['run'];
+  slot?: number;
+}
+
+/** The cluster's named volumes that an instance mounts, without those of its image. */
+export function namedVolumesOf({ run, slot }: Mounting): string[] {
   return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : source));
 }
 
 /** The record with the volumes of its report. A volume that the record had is known, also if an operator has released it since. */
-export function withVolumes(tables: ClusterTables, record: Node, reported: readonly string[] | undefined): Node {
-  if (!reported) return record;
+export function withVolumes(tables: ClusterTables, record: Node, report: Pick<NodeReport, 'volumes' | 'volumes_epoch'>): Node {
   const { unrecorded_volumes: before = [], volumes: known = [], ...rest } = record;
-  const volumes = reportableVolumes(reported);
+  const volumes = reportableVolumes(report.volumes ?? known);
+  if (!volumes) return record;
   const added = volumes.filter((name) => !known.includes(name));
-  const mounted = added.length === 0 ? [] : recordsOn(tables, tables.assignments, record.node_id).flatMap(namedVolumesOf);
-  const open = volumes.filter((name) => before.includes(name) || (added.includes(name) && !mounted.includes(name)));
+  const assignments = added.length === 0 ? [] : recordsOn(tables, tables.assignments, record.node_id);
+  const isMounted = (name: string): boolean => assignments.some((one) => namedVolumesOf(one).includes(name) || isImageVolume(name, one));
+  const open = volumes.filter((name) => before.includes(name) || (added.includes(name) && !isMounted(name)));
   const unrecorded = withoutRecorded(tables, record.node_id, open);
-  if (sameJson([volumes, unrecorded], [known, before])) return record;
-  return { ...rest, ...(volumes.length > 0 && { volumes }), ...(unrecorded.length > 0 && { unrecorded_volumes: unrecorded }) };
+  // A node that could lower its epoch would stop new slots at any time.
+  const epoch = report.volumes_epoch === epochOf(tables) ? report.volumes_epoch : record.volumes_epoch;
+  if (sameJson([volumes, unrecorded], [known, before]) && epoch === record.volumes_epoch) return record;
+  return {
+    ...rest,
+    ...(volumes.length > 0 && { volumes }),
+    ...(unrecorded.length > 0 && { unrecorded_volumes: unrecorded }),
+    ...(epoch !== undefined && { volumes_epoch: epoch }),
+  };
 }
 
-/** The unrecorded data that a slot without data of its own may miss, as `VOLUME on NODE`. */
-export function unrecordedFor(tables: ClusterTables, { run, slot }: Subject): string[] {
-  const written = namedVolumesOf({ run: { volumes: dataVolumes(run) }, slot });
-  if (written.length === 0) return [];
-  const ids = [...tables.nodes.keys()];
-  const found = [...tables.nodes.values()].flatMap(({ record: { node_id: id, unrecorded_volumes: names = [] } }) => {
-    const needed = names.filter((name) => written.includes(name));
-    return withoutRecorded(tables, id, needed).map((name) => `${name} on ${id}`);
-  });
+/** The volumes in which an instance expects data of its node. A sent directory that it only reads is the same on each node. */
+export function volumesWithData(run: Pick<Run, 'volumes'> | undefined): NonNullable<Run['volumes']> {
+  return (run?.volumes ?? []).filter(({ content, local, read_only: isReadOnly }) => local !== false && !(isReadOnly && content));
+}
+
+/** Why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a node for it. */
+export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShared: boolean): Explained | undefined {
+  const { run, service, slot } = subject;
+  const named = namedVolumesOf({ run: { volumes: volumesWithData(run) }, slot });
+  if (named.length === 0 && run?.image_volumes === undefined) return undefined;
+  const all = [...tables.nodes.values()].map(({ record }) => record).sort((a, b) => (a.node_id < b.node_id ? -1 : 1));
   // With one machine, the slot starts there anyway.
-  return found.length > 0 && new Set(ids.map((id) => machineOf(tables, id))).size > 1 ? found.sort() : [];
+  if (new Set(all.map(({ node_id: id }) => machineOf(tables, id))).size < 2) return undefined;
+  const found = all.flatMap(({ node_id: node, unrecorded_volumes: names = [] }) => {
+    const needed = names.filter((name) => named.includes(name) || isImageVolume(name, subject));
+    return withoutRecorded(tables, node, needed).map((name) => ({ name, node }));
+  });
+  const volume = `${service}/${slot}`;
+  if (found.length > 0) {
+    const nodes = [...new Set(found.map(({ node }) => node))].slice(0, mostShown);
+    return explain('data_unrecorded', {
+      volumes: found.slice(0, 2 * mostShown).map(({ name, node }) => `${name} on ${node}`),
+      nodes,
+      volume,
+    });
+  }
+  // No agent has run on a node without a heartbeat.
+  const silent = all.filter(({ last_heartbeat: seen, volumes_epoch: epoch = 0 }) => seen !== undefined && epoch < epochOf(tables));
+  if (isShared || silent.length === 0) return undefined;
+  return explain('data_unreported', { nodes: silent.slice(0, mostShown).map(({ node_id: id }) => id), volume });
+}
+
+function epochOf({ meta }: ClusterTables): number {
+  return meta?.record.epoch ?? 0;
 }
 
 function withoutRecorded(tables: ClusterTables, nodeId: string, names: readonly string[]): string[] {

@@ -22,6 +22,7 @@ export const tour: Tour = async (ops, cluster) => {
   const bundle = bundleOf('services: { db: { image: "db:${TAG}" } }');
   assert.deepEqual((await collect(ops.convertBundle(context, { bundle }))).result[0]?.['run'], {
     image: 'db:1',
+    image_volumes: 'shop_db',
     restart_policy: 'on-failure',
   });
   const refused = bundleOf('services: { db: { image: db, runtime: other } }');

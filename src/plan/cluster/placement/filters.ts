@@ -181,8 +181,8 @@ function inService(view: NodeView): NodeView {
 
 type Placement = NonNullable<Service['placement']>;
 
-function seenBy({ isGlobal }: PlacementRequest, view: NodeView): NodeView {
-  return isGlobal ? { ...view, intent: 'active' } : view;
+function seenBy({ ignoresIntent }: PlacementRequest, view: NodeView): NodeView {
+  return ignoresIntent ? { ...view, intent: 'active' } : view;
 }
 
 /** Whether the node's agent reports that it does not run a driver. Without a report, the node passes. */

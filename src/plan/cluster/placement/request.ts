@@ -20,8 +20,8 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   upstreams: readonly Upstream[];
   /** The only node that the instance may run on. */
   boundTo: string | undefined;
-  /** Its service is global, so that a cordon or a drain does not keep it from a node. */
-  isGlobal: boolean;
+  /** A cordon or a drain does not keep it from a node. */
+  ignoresIntent: boolean;
   /** Nodes of the instances that this one replaces: until those end, each node may exceed max_per_node by one. */
   replaces: readonly string[];
   /** Other instances of the service are about to end: the new one may wait for a better node. */
@@ -51,7 +51,7 @@ export function requestOf(
     ownPorts: ports - hostPortsOf(spec).length + (meshMode === 'agent' ? ports : 0),
     upstreams: service.upstreams ?? [],
     boundTo,
-    isGlobal: service.mode === 'global',
+    ignoresIntent: service.mode === 'global',
     replaces,
     isPatient,
   };

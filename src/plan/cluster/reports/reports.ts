@@ -3,6 +3,7 @@
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
 import type { Entry } from '#model/entry.ts';
 import type { Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { reportedDataWrites } from '#plan/volumes/placement.ts';
 import { withVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
@@ -35,7 +36,8 @@ export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, fa
     const verdict = checkAddress(tables, node.record, confirmed, facts);
     if (verdict?.connect) connect.set(id, verdict.connect);
     actions.push(...copyNode(tables, node, confirmed, { verdict, nowMs: facts.nowMs }));
-    for (const place of reports.instances.values()) actions.push(...copyInstance(tables, id, place, confirmed));
+    for (const place of reports.instances.values())
+      actions.push(...copyInstance(tables, id, place, { node: confirmed, nowMs: facts.nowMs }));
   }
   return { actions, connect };
 }
@@ -53,7 +55,7 @@ function copyNode(
   { verdict, nowMs }: { verdict: AddressVerdict | undefined; nowMs: number },
 ): ClusterAction[] {
   const isTaken = (machineId: string): boolean => [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
-  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken), report.volumes), verdict, nowMs);
+  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken), report), verdict, nowMs);
   const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
   if (next === record) return [];
   const copy = copied(key, next, modRevision);
@@ -63,17 +65,24 @@ function copyNode(
   return [{ ...copy, kind: 'node_move', reason: 'its agent answers at the new address', acts: [act] }];
 }
 
-function copyInstance(tables: ClusterTables, nodeId: string, place: InstanceReportPlace, node: NodeReport): ClusterAction[] {
+function copyInstance(
+  tables: ClusterTables,
+  nodeId: string,
+  place: InstanceReportPlace,
+  { node, nowMs }: { node: NodeReport; nowMs: number },
+): ClusterAction[] {
   const { instanceId, record: report, service } = place;
   const entry = tables.instances.get(service)?.get(instanceId);
-  const isAssigned = tables.assignments.get(service)?.has(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId));
-  if (!report || !isAssigned || entry?.record.node_id !== nodeId) return [];
+  const assignment = tables.assignments.get(service)?.get(keyOf(tables.clusterId, 'assignment', nodeId, service, instanceId))?.record;
+  if (!report || !assignment || entry?.record.node_id !== nodeId) return [];
   const { key, modRevision, record } = entry;
   if (record.state === 'gone') return [];
   // The report may be much older than the last heartbeat, as it is only written after changes.
   const heartbeat = timeOf(report.reported_at) > timeOf(node.last_heartbeat) ? report.reported_at : node.last_heartbeat;
   const next = withHeartbeat(record, withInstanceReport(record, report), heartbeat);
-  return next === record ? [] : [copied(key, next, modRevision)];
+  if (next === record) return [];
+  const copy = copied(key, next, modRevision);
+  return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
 }
 
 /** The record with the heartbeat, if it changed or its own heartbeat is old. */

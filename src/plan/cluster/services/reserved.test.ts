@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service, ServiceAddress } from '#model/generated.ts';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 import { planAddresses } from '#plan/cluster/names/plan.ts';
@@ -57,6 +58,19 @@ test('a confined record under the name of a granted service does not get its vol
   const before = cluster.assignments('mon-agent');
   put(cluster, mounting('mon-agent', 'scripts'));
   assert.deepEqual([cluster.assignments('mon-agent'), stateOf(cluster, 'mon-agent')], [before, [1, ['data:scripts']]]);
+});
+
+test('a grant reserves all volumes of its image, also against a confined record under its name', () => {
+  const keeping = ({ run, ...service }: Service): Service => ({ ...service, run: { ...run, image_volumes: 'mon_agent' } });
+  const cluster = clusterOf();
+  grant(cluster, keeping(mounting('mon-agent', '/srv')));
+  const before = cluster.assignments('mon-agent');
+  put(cluster, keeping(mounting('mon-agent')), keeping(mounting('other')), mounting('named', volumeAt('mon_agent', '/data')));
+  assert.deepEqual(cluster.assignments('mon-agent'), before);
+  assert.deepEqual(
+    ['mon-agent', 'other', 'named'].map((name) => stateOf(cluster, name)),
+    [1, 0, 0].map((instances) => [instances, ['data:mon_agent.at.*']]),
+  );
 });
 
 test('a grant for later revisions covers new volumes, but not those that another grant reserves', () => {

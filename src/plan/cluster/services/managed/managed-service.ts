@@ -9,7 +9,7 @@ import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { type PlacementRequest, requestOf } from '#plan/cluster/placement/request.ts';
 import { Placer } from '#plan/cluster/placement/placer.ts';
-import { tiesOf } from '#plan/volumes/placement.ts';
+import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { globalSlots } from './global.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
@@ -48,8 +48,13 @@ export interface ManagedService {
 /** Collects what the three steps of `planManaged` read. */
 export function observeService(context: PlanContext, entry: Entry<Service>): ManagedService {
   const service = entry.record;
-  const update = updateOf(service);
-  const found = partsOf(context, service.name, 1000 * update.min_ready_s);
+  const found = partsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
+  const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
+    const run = assignment?.record.run;
+    // After an automatic rollback, the service runs another revision than its record has.
+    return (mayWrite(service.run) || run?.image_volumes !== undefined) && hasWritableVolumes(record, run);
+  };
+  const update = updateOf(service, found.instances.some(hasVolumes));
   const slotNodes = isGlobal(service) ? globalSlots(context, service, found) : undefined;
   const replicas = slotNodes?.size ?? replicasOf(service);
   const running = found.instances.filter((view) => !view.isEnding && !view.gone);

@@ -1,5 +1,4 @@
 // Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
-import { dataVolumes } from '#model/defaults.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
@@ -8,8 +7,9 @@ import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { lacksImage } from '#plan/cluster/placement/filters.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
+import { Placer } from '#plan/cluster/placement/placer.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
-import { dataHomeOf, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
+import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
 import type { SharedHome } from '#plan/volumes/shared.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -144,7 +144,9 @@ export function sharesData(managed: ManagedService, view: InstanceView): boolean
   // If the operator has released the data, an engine that does not answer delays nothing.
   if (view.gone || view.failedWithNode || (view.stranded && !isBound(managed, view))) return false;
   // An instance without an assignment is assumed to use the same volumes.
-  return dataVolumes(run).length > 0 && dataVolumes(view.assignment?.record.run ?? run).length > 0;
+  const own = view.assignment?.record.run ?? run;
+  // The volumes of its image are unknown until its agent has reported a container.
+  return mayWrite(run) && (view.record.container_id === undefined ? mayWrite(own) : hasWritableVolumes(view.record, own));
 }
 
 /** A normal drain ends within this time. */
@@ -177,7 +179,8 @@ function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: S
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
   return withoutAssignments(context.fleet(), assignments, () => {
     const near = home && 'isOptional' in home && !pinned ? placeNear(pass.managed, slot, home.node) : undefined;
-    const use = near ?? chooseNode(pass, slot, tieOf(home, pinned));
+    const tie = tieOf(home, pinned);
+    const use = near ?? placeAgain(pass.managed, slot, tie, gone) ?? chooseNode(pass, slot, tie);
     const ports = use && takePorts(use, service, decision.target.spec);
     return use && ports && { use, ports };
   });
@@ -197,6 +200,16 @@ function tieOf(home: SharedHome | undefined, pinned: InstanceView | undefined): 
 function placeNear(managed: ManagedService, slot: number, node: string): NodeUse | undefined {
   if (delaysStarts(managed.context.nodes.get(node).entry?.record ?? {})) return undefined;
   const placed = managed.placer().place(requestFor(managed, slot, { boundTo: node }));
+  return placed.ok ? placed.use : undefined;
+}
+
+/** An app such as Redis may write its first data when a drain stops it. It then returns to its node, where data would have kept it running. */
+function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
+  const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
+  const hasBound = ({ entry, node }: InstanceView): boolean => node.id === tie?.node && entry.createRevision < boundAt;
+  if (!tie || !gone.some((view) => hasBound(view) && view.record.written_volumes && view.node.intent !== 'active')) return undefined;
+  const request = { ...requestFor(managed, slot, { boundTo: tie.node }), ignoresIntent: true };
+  const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);
   return placed.ok ? placed.use : undefined;
 }
 

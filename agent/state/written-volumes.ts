@@ -1,0 +1,70 @@
+// Finds out which volumes of images have data, in the background.
+// Guarantees: an instance whose container is removed stays pending until its volumes were checked again, so its last report has all its data.
+import { isImageVolume } from '#model/slot-volumes.ts';
+import { isLeaving, type LocalInstance } from '#plan/node/local-instances.ts';
+import type { Clock, Log, VolumeStore } from '#platform/ports.ts';
+
+const leastPauseMs = 10_000;
+/** The disk is busy with checks for at most a fiftieth of the time. */
+const pauseFactor = 50;
+
+export class WrittenVolumes {
+  /** By the name of their instance. */
+  readonly found = new Map<string, string[]>();
+  readonly #options: { store: VolumeStore; clock: Clock; log: Log; onFound: () => void };
+  /** The state of each instance at the beginning of its last check. */
+  #checked = new Map<string, string>();
+  #dueMs = 0;
+  #isRunning = false;
+  /** An instance has changed during the check. */
+  #isBehind = false;
+
+  /** `onFound`: start a pass. */
+  constructor(options: { store: VolumeStore; clock: Clock; log: Log; onFound: () => void }) {
+    this.#options = options;
+  }
+
+  /** Returns the instances that may be reported now. */
+  follow(work: readonly LocalInstance[]): LocalInstance[] {
+    const watched = work.filter(isWatched);
+    for (const name of this.found.keys()) if (!work.some((one) => one.name === name)) this.found.delete(name);
+    const changed = watched.filter((one) => this.#checked.get(one.name) !== stateOf(one));
+    if (this.#isRunning) this.#isBehind ||= changed.length > 0;
+    else if (changed.length > 0 || (watched.length > 0 && this.#options.clock.monotonic() >= this.#dueMs)) void this.#check(watched);
+    return work.filter((one) => !(changed.includes(one) && isRemoved(one)));
+  }
+
+  async #check(watched: readonly LocalInstance[]): Promise<void> {
+    const { clock, log, onFound, store } = this.#options;
+    [this.#isRunning, this.#isBehind] = [true, false];
+    const startMs = clock.monotonic();
+    const before = JSON.stringify([[...this.#checked], [...this.found]]);
+    const states = new Map(watched.map((one) => [one.name, stateOf(one)]));
+    try {
+      const written = await store.withData((volume) => watched.some(({ assignment }) => isImageVolume(volume, assignment)));
+      for (const { assignment, name } of watched)
+        this.found.set(name, written.filter((volume) => isImageVolume(volume, assignment)).sort());
+      this.#checked = states;
+      if (this.#isBehind || JSON.stringify([[...states], [...this.found]]) !== before) onFound();
+    } catch (error) {
+      log.warn({ err: error }, 'could not check the volumes of images; the agent retries');
+    }
+    this.#dueMs = clock.monotonic() + Math.max(leastPauseMs, pauseFactor * (clock.monotonic() - startMs));
+    this.#isRunning = false;
+  }
+}
+
+function isWatched(one: LocalInstance): boolean {
+  const { assignment, unit } = one;
+  if (assignment.run?.image_volumes === undefined || assignment.job || !unit.known) return false;
+  return isRemoved(one) || unit.value?.imageVolumes !== undefined;
+}
+
+function isRemoved(one: LocalInstance): boolean {
+  return isLeaving(one) && one.unit.known && one.unit.value === undefined;
+}
+
+/** Most apps write before they are ready. */
+function stateOf({ memory, unit }: LocalInstance): string {
+  return `${unit.known && unit.value?.state} ${memory.probe?.ready}`;
+}

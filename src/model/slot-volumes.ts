@@ -1,0 +1,30 @@
+// The names of volumes that have none in a compose file, or that an image declares: `PREFIX.at.PATH_HASH`.
+// Guarantees: a path has the same name in each revision. The name shows its prefix, so that a grant can reserve all volumes of an image.
+import { slotSuffix } from './defaults.ts';
+import { sha256Hex } from './digest.ts';
+import type { Run } from './generated.ts';
+import { isRuntimePath, normalizePath } from './path.ts';
+
+/** The name for slot 0. */
+export function volumeAt(prefix: string, target: string): string {
+  const path = normalizePath(target);
+  const words = path.slice(1).replaceAll(/[^a-zA-Z0-9_-]+/g, '_');
+  return `${prefix}.at.${words.slice(0, 80)}_${sha256Hex(path).slice(0, 8)}`;
+}
+
+/** Undefined for any other name. */
+export function volumePrefixOf(name: string): string | undefined {
+  return /^([\w-]+)\.at\./.exec(name)?.[1];
+}
+
+/** Whether a volume belongs to the `image_volumes` of a slot. */
+export function isImageVolume(name: string, { run, slot = 0 }: { run?: Pick<Run, 'image_volumes'> | undefined; slot?: number }): boolean {
+  const prefix = run?.image_volumes;
+  return prefix !== undefined && volumePrefixOf(name) === prefix && (slotSuffix.exec(name)?.[0] ?? '.slot-0') === `.slot-${slot}`;
+}
+
+/** The paths that an image declares, and at which nothing is mounted. */
+export function unmountedPaths(declared: readonly string[], mounted: readonly string[]): string[] {
+  const targets = mounted.map(normalizePath);
+  return [...new Set(declared.map(normalizePath))].filter((path) => !targets.includes(path) && !isRuntimePath(path));
+}

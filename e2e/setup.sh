@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static busybox, openssl, tools for
-# network namespaces, an image registry, an ACME server, shells, Prometheus, nginx, and clients and databases for tests of the mesh, with
+# network namespaces, an image registry, an ACME server, shells, Prometheus, and clients and databases for tests of the mesh, with
 # gRPC for Go and Python, and programs that need the capabilities of a container.
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-all` puts into images.
@@ -15,7 +15,7 @@ declare -A package_of=(
   [perl]=perl [nsenter]=util-linux [debootstrap]=debootstrap
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble
-  [nginx]=nginx [zsh]=zsh [fish]=fish [promtool]=prometheus
+  [zsh]=zsh [fish]=fish [promtool]=prometheus
   [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client
 )
 # Modules and libraries have no command to look for.
@@ -25,10 +25,11 @@ declare -A file_of=(
 )
 if [[ ${1:-} == all ]]; then
   package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
-  package_of+=([s6-svscan]=s6 [gosu]=gosu)
+  package_of+=([s6-svscan]=s6 [gosu]=gosu [php]=php-cli)
+  file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
 fi
 if [[ ${1:-} == bench-mesh ]]; then
-  package_of+=([haproxy]=haproxy [stunnel4]=stunnel4)
+  package_of+=([haproxy]=haproxy [nginx]=nginx [stunnel4]=stunnel4)
   file_of+=([libnginx-mod-stream]=/usr/lib/nginx/modules/ngx_stream_module.so)
 fi
 if [[ ${1:-} == list ]]; then

@@ -1,7 +1,5 @@
 // The published ports of stacks, seen from a second machine that is not in the cluster.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { readRecord } from '#e2e/harness/records.ts';
@@ -150,24 +148,4 @@ test('Caddy has port 80 only while a route exists', async () => {
   await deployer.ctl(['delete', 'service', 'routed']);
   await waitFor('Caddy to close its port', async () => !(await cluster.first.must('ss -Hltnp sport = 80')).includes('caddy'));
   await answers(outside, `tcp:${ip}:80`, `tcp:80 ${outside.ip}`);
-});
-
-test("the README's example answers a second machine", async () => {
-  const readme = readFileSync(join(import.meta.dirname, '../../README.md'), 'utf8');
-  await deployer.ctl(['stack', 'delete', 'open', '--force']);
-  await cluster.first.write('/srv/compose.yaml', /^# compose\.yaml\n(.*?)^```/ms.exec(readme)?.[1] ?? '');
-  await cluster.first.write('/srv/.env', 'PASSWORD=secret\n');
-  // The page comes from the database's container.
-  const images = {
-    'wordpress:6':
-      'EXPOSE 80\nCMD until wget -O /www/index.html http://$WORDPRESS_DB_HOST:3306/healthz; do sleep 1; done; httpd -f -h /www',
-    'mariadb:11': 'EXPOSE 3306\nCMD httpd -f -p 3306 -h /www',
-  };
-  for (const [name, steps] of Object.entries(images))
-    await cluster.first.must(`docker build -t ${name} -`, { input: `FROM ${busyboxImage}\n${steps}\n` });
-  const { code, stderr, stdout } = await cluster.admin.ctl(['stack', 'deploy', 'blog', '-f', '/srv/compose.yaml', '--wait']);
-  assert.equal(code, 0, stdout + stderr);
-  for (const line of readme.match(/^blog-web (publishes|listens) .*/gm) ?? assert.fail())
-    assert.ok(stdout.includes(line.replace('10.0.0.1', cluster.first.ip)), stdout);
-  assert.equal(await waitFor('the page', () => outside.must(`curl -fsS http://${cluster.first.ip}:8080/`)), 'ok\n');
 });

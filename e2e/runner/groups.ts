@@ -17,7 +17,6 @@ export interface Group {
 
 /** Each of these files has the machine to itself. */
 export const heavy = [
-  'e2e/scenarios/stacks/examples.real.test.ts',
   'e2e/hosts/hosts.real.test.ts',
   'e2e/hosts/names.real.test.ts',
   'e2e/load/load.real.test.ts',

@@ -13,16 +13,17 @@ let cluster: InstalledCluster;
 const here = (name: string): string => join(import.meta.dirname, 'servers', name);
 
 before(async () => {
-  cluster = await installCluster({ name: 'servers' });
+  cluster = await installCluster({ name: 'servers', machines: [{}, { joins: false }] });
   const { first } = cluster;
   for (const name of ['Dockerfile', 'entrypoint']) await first.write(`/srv/images/${name}`, readFileSync(here(name)), 0o755);
   for (const name of ['compose.yaml', 'mosquitto.conf']) await first.write(`/srv/shop/${name}`, readFileSync(here(name)));
   await first.must('cat >/srv/images/files.tar', { input: spawn(here('files.sh'), { stdio: ['ignore', 'pipe', 'inherit'] }).stdout });
   // Without the archive, the other builds need not send it to Docker again.
   await first.must(`cd /srv/images; docker build --quiet --target base --tag localhost/base:1 .
-    for name in postgres rabbitmq mosquitto caddy sshd client; do
+    for name in postgres rabbitmq mosquitto caddy sshd client mariadb wordpress; do
       sed -n "/ AS $name$/,/^$/ { s/FROM base/FROM localhost\\/base:1/; p }" Dockerfile | docker build --quiet --tag localhost/$name:1 -
-    done`);
+    done
+    docker tag localhost/mariadb:1 mariadb:11; docker tag localhost/wordpress:1 wordpress:6`);
 });
 
 afterEach((t) => cluster?.explainFailure(t));
@@ -51,4 +52,21 @@ test('after an update of all containers, the table, the queue and the retained m
   await deploy(2);
   assert.equal(await inClient('echo $VERSION; psql -h db -U postgres -Atc "TABLE orders"; amqp-get -s mq -q orders'), '2\nrow\nmessage');
   assert.equal(await waitFor('Mosquitto to answer', () => inClient('mosquitto_sub -h mqtt -t orders -C 1 -W 5')), 'retained\n');
+});
+
+test("the README's example answers a second machine: WordPress saves a blog in MariaDB, and shows it", async () => {
+  const { admin, first } = cluster;
+  const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8');
+  // It has the same port.
+  await admin.ctl(['stack', 'delete', 'shop', '--force', '--wait']);
+  await first.write('/srv/compose.yaml', /^# compose\.yaml\n(.*?)^```/ms.exec(readme)?.[1] ?? '');
+  await first.write('/srv/.env', 'PASSWORD=secret\n');
+  const { code, stderr, stdout } = await admin.ctl(['stack', 'deploy', 'blog', '-f', '/srv/compose.yaml', '--wait']);
+  assert.equal(code, 0, stdout + stderr);
+  for (const line of readme.match(/^blog-web (publishes|listens) .*/gm) ?? assert.fail())
+    assert.ok(stdout.includes(line.replace('10.0.0.1', first.ip)), stdout);
+  const open = (path: string): Promise<string> => cluster.machine(2).must(`curl -fsS http://${first.ip}:8080/${path}`);
+  await waitFor('WordPress to reach its database', () => open('wp-admin/install.php'));
+  await open('wp-admin/install.php?step=2 -d weblog_title=Harbour -d user_name=anna -d admin_email=anna@example.org');
+  assert.match(await open('wp-login.php'), /<title>Log In &lsaquo; Harbour /);
 });

@@ -4,7 +4,8 @@ ADD files.tar /
 COPY entrypoint /bin/entrypoint
 RUN mkdir -p /etc /run/sshd \
   && printf '%s\n' root:x:0:0::/tmp:/bin/sh sshd:x:60:60::/:/bin/false postgres:x:70:70::/var/lib/postgresql:/bin/sh \
-    rabbitmq:x:999:999::/var/lib/rabbitmq:/bin/sh mosquitto:x:1883:1883::/:/bin/false app:x:1000:1000::/tmp:/bin/sh >/etc/passwd \
+    rabbitmq:x:999:999::/var/lib/rabbitmq:/bin/sh mosquitto:x:1883:1883::/:/bin/false app:x:1000:1000::/tmp:/bin/sh \
+    mysql:x:998:998::/:/bin/false >/etc/passwd \
   && awk -F: '{ print $1 ":x:" $4 ":" }' /etc/passwd >/etc/group \
   && ln -s /usr/lib/rabbitmq/lib/rabbitmq_server-* /usr/lib/rabbitmq/current && ln -s /bin/env /usr/bin/env
 ENV PATH=/usr/lib/postgresql/15/bin:/usr/lib/rabbitmq/current/sbin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -43,6 +44,21 @@ RUN mkdir -p /etc/ssh /etc/services/sshd && ssh-keygen -q -t ed25519 -N '' -f /e
   && printf '#!/bin/sh\nexec /usr/sbin/sshd -D -e -f /dev/null\n' >/etc/services/sshd/run && chmod +x /etc/services/sshd/run
 ENTRYPOINT ["s6-svscan", "/etc/services"]
 CMD []
+
+FROM base AS mariadb
+VOLUME /var/lib/mysql
+EXPOSE 3306
+ENTRYPOINT ["entrypoint"]
+CMD ["mariadbd"]
+
+FROM base AS wordpress
+ENV PHP_CLI_SERVER_WORKERS=4
+WORKDIR /var/www/html
+VOLUME /var/www/html
+EXPOSE 80
+STOPSIGNAL SIGINT
+ENTRYPOINT ["entrypoint"]
+CMD ["php8.2", "-d", "extension=mysqlnd", "-d", "extension=mysqli", "-d", "display_errors=stderr", "-S", "0.0.0.0:80"]
 
 FROM base AS client
 ENTRYPOINT ["tini", "--", "gosu", "app"]

@@ -3,6 +3,7 @@
 set -euo pipefail
 packages=(
   postgresql-15 postgresql-client-15 rabbitmq-server amqp-tools mosquitto mosquitto-clients caddy libcap2-bin
+  mariadb-server-core mariadb-client-core wordpress php8.2-cli php8.2-mysql tzdata
   openssh-server openssh-client s6 tini gosu $(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\n' 'erlang-*' | sed -n 's/^ii //p')
 )
 listed=$(dpkg --listfiles "${packages[@]}") || { echo 'run `e2e/setup.sh all` as root, as `make test-all` does' >&2; exit 1; }

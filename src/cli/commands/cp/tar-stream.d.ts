@@ -16,6 +16,6 @@ declare module 'tar-stream' {
     finalize(): void;
   }
 
-  const tar: { extract(): Writable; pack(): Pack };
+  const tar: { extract(): Writable & { _buffer: { length: number } }; pack(): Pack };
   export default tar;
 }

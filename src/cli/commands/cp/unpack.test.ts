@@ -90,3 +90,22 @@ test('a link as the source is not created, and an archive that ends early replac
   assert.equal(readFileSync(target, 'utf8'), 'old');
   assertSafe();
 });
+
+test('a header without an end is refused before it fills the memory', async (t) => {
+  const [pax, longName] = ['x', 'L'];
+  for (const type of [pax, longName]) {
+    const header = (await archiveOf([file('f')])).subarray(0, 512);
+    header.write('77777777777', 124);
+    header.write(`        ${type}`, 148);
+    header.write(
+      `${header
+        .reduce((sum, byte) => sum + byte, 0)
+        .toString(8)
+        .padStart(6, '0')}\0`,
+      148,
+    );
+    const archive = Readable.from([header, ...Array.from({ length: 64 }, () => Buffer.alloc(65_536, 'a'))]);
+    const options = { targetOf: () => Promise.resolve(placeOf(t).target), skip: () => undefined };
+    await assert.rejects(unpack(archive, options), /a header is too long/);
+  }
+});

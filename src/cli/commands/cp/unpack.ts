@@ -1,6 +1,6 @@
 // Writes the archive of a hostile container to this machine.
 // Guarantees: changes nothing outside of the target. Follows no link below it, and creates none that leads out of it, so that a later copy
-// is safe too. Creates no device and no setuid program. A file is replaced only by a complete one.
+// is safe too. Creates no device and no setuid program. Needs limited memory. A file is replaced only by a complete one.
 import { randomBytes } from 'node:crypto';
 import { chmod, link, lstat, mkdir, open, rename, rm, symlink, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -15,6 +15,10 @@ export interface UnpackOptions {
   skip: (name: string, why: string) => void;
 }
 
+const longestHeader = 1024 * 1024;
+/** Characters of the paths of all directories, which stay in memory: enough for about a million. */
+const longestPaths = 100_000_000;
+
 /** Does not destroy `archive` if it fails. Throws `process_failed` for an unsafe or incomplete archive, and the errors of the file system. */
 export async function unpack(archive: Readable, options: UnpackOptions): Promise<void> {
   const over = new AbortController();
@@ -28,6 +32,10 @@ export async function unpack(archive: Readable, options: UnpackOptions): Promise
       });
       entries.on('error', ({ message }) => reject(refused(message))).on('finish', resolve);
       archive.pipe(entries);
+      // The library collects a header of any size, and has no option to limit it.
+      archive.on('data', () => {
+        if (entries['_buffer'].length > longestHeader) reject(refused('a header is too long'));
+      });
     });
   } finally {
     archive.unpipe(entries);
@@ -44,13 +52,16 @@ function refused(why: string): PhotonError {
 
 const partsOf = (name: string): string[] => name.split('/').filter((part) => part !== '' && part !== '.');
 
+type Attributes = Pick<Header, 'mode' | 'mtime'>;
+
 class Tree {
   readonly #options: UnpackOptions;
   readonly #signal: AbortSignal;
   #root: { parts: string[]; path: string } | undefined;
   /** Real directories, which no entry can replace. */
   readonly #directories = new Set<string>();
-  readonly #created: [path: string, header: Header][] = [];
+  readonly #created: [path: string, attributes: Attributes][] = [];
+  #pathsLength = 0;
 
   constructor(options: UnpackOptions, signal: AbortSignal) {
     this.#signal = signal;
@@ -76,7 +87,7 @@ class Tree {
   /** Last, because a directory may be read-only. */
   async finish(): Promise<void> {
     if (!this.#root) throw refused('it is empty');
-    for (const [path, header] of this.#created.toReversed()) await setAttributes(path, header);
+    for (const [path, attributes] of this.#created.toReversed()) await setAttributes(path, attributes);
   }
 
   #pathOf(name: string): string {
@@ -88,10 +99,11 @@ class Tree {
     throw refused(`${JSON.stringify(name)} is in none of its directories`);
   }
 
-  async #addDirectory(path: string, header: Header): Promise<void> {
+  async #addDirectory(path: string, { mode, mtime }: Attributes): Promise<void> {
+    if ((this.#pathsLength += path.length) > longestPaths) throw refused('it has too many directories');
     if (!(await lstat(path).catch(() => undefined))?.isDirectory()) {
       await mkdir(path, { mode: 0o700 });
-      this.#created.push([path, header]);
+      this.#created.push([path, { mode, mtime }]);
     }
     this.#directories.add(path);
   }
@@ -129,7 +141,7 @@ async function writeFile(path: string, header: Header, content: Readable, signal
 }
 
 /** Other users of this machine may not write. */
-async function setAttributes(path: string, { mode, mtime }: Header): Promise<void> {
+async function setAttributes(path: string, { mode, mtime }: Attributes): Promise<void> {
   await utimes(path, mtime, mtime);
   await chmod(path, mode & 0o775);
 }

@@ -1,7 +1,7 @@
 // debug INSTANCE [-- COMMAND…]: a terminal beside an app, through the agent of its node.
 // Guarantees: ends with the exit code of the command. Without a terminal here, input and output pass unchanged.
 import { once } from 'node:events';
-import type { Duplex, Readable, Writable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import type { Command } from '@commander-js/extra-typings';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { exitCodes, PhotonError } from '#model/errors.ts';
@@ -54,14 +54,16 @@ export async function converse(channel: WebSocket, request: DebugRequest, stream
   const stream = createWebSocketStream(channel, { readableObjectMode: true, decodeStrings: false });
   // The loop below ends too.
   stream.on('error', () => undefined);
-  const resize = (): void => void stream.write(JSON.stringify(sizeOf(streams)));
-  stream.write(JSON.stringify(request));
+  // Not through the stream: if the command has ended, a failed write would destroy it with the unread output.
+  const send: Send = (data) => new Promise((resolve) => channel.send(data, (error) => resolve(!error)));
+  const resize = (): void => void send(JSON.stringify(sizeOf(streams)));
+  void send(JSON.stringify(request));
   if (request.terminal) {
     streams.setRaw?.(true);
     stdout.on('resize', resize);
   }
   // The end of the connection ends it too.
-  sendInput(stdin, stream).catch(() => undefined);
+  sendInput(stdin, send).catch(() => undefined);
   try {
     for await (const data of stream as AsyncIterable<Buffer | string>) {
       if (typeof data === 'string') return exitCodeIn(data);
@@ -83,12 +85,11 @@ function exitCodeIn(text: string): number {
   throw new PhotonError('process_failed', end.message);
 }
 
-async function sendInput(stdin: Readable, stream: Duplex): Promise<void> {
-  const send = (data: Buffer | string): Promise<void> =>
-    new Promise((resolve, reject) => {
-      stream.write(data, (error) => (error ? reject(error) : resolve()));
-    });
-  for await (const bytes of stdin as AsyncIterable<Buffer>) await send(bytes);
+/** Resolves with false if the connection has ended. */
+type Send = (data: Buffer | string) => Promise<boolean>;
+
+async function sendInput(stdin: Readable, send: Send): Promise<void> {
+  for await (const bytes of stdin as AsyncIterable<Buffer>) if (!(await send(bytes))) return;
   await send(JSON.stringify({ end: true }));
 }
 

@@ -2,7 +2,7 @@
 // Guarantees: exits 0 only if every test passed and at least one ran. Prints failures in full when their file ends, and their names at the
 // end.
 // Starts more files at the same time while processors are idle: tests wait a lot.
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { glob } from 'node:fs/promises';
 import { availableParallelism, cpus } from 'node:os';
@@ -160,6 +160,8 @@ async function main(): Promise<void> {
   if (tier && real && process.getuid?.() !== 0) throw new Error('the tests on real parts need root: namespaces, limits and other users');
   mkdirSync(join(work, 'tests'), { recursive: true });
   const before = processorTimes();
+  // After a change of the schemas, the programs would refuse its fields.
+  execFileSync('make', ['--silent', '--old-file=node_modules/.setup', 'node_modules/.validators'], { cwd: root, stdio: 'inherit' });
   guardChildren();
   // Booted machines have their own Docker.
   await globalSetup(files.some((file) => needsRealParts(file) && !file.startsWith('e2e/machines/')));

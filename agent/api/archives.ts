@@ -25,6 +25,13 @@ export async function answerArchive(
   const refusal = functionRefusal('archives', client, policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   const isNeeded = (await archives.find(archive)) === undefined && !(await volumes.has(archive.volume));
+  await receiveArchive(request, async (chunks) => {
+    if (isNeeded) await archives.add(archive, chunks);
+  });
+}
+
+/** Grants the channel, and answers with the result of `use`. The client sends only if `use` reads. */
+export async function receiveArchive(request: IncomingMessage, use: (chunks: AsyncGenerator<Buffer>) => Promise<void>): Promise<void> {
   const channel = await grantChannel(request);
   const answer = (message: ArchiveAnswer): void => channel.send(JSON.stringify(message));
   const messages = on(channel, 'message', { close: ['close'], highWaterMark: 16 }) as AsyncIterableIterator<[Buffer]>;
@@ -33,7 +40,7 @@ export async function answerArchive(
     for await (const [chunk] of messages) yield chunk;
   }
   try {
-    if (isNeeded) await archives.add(archive, chunks());
+    await use(chunks());
     answer({ state: 'done' });
   } catch (thrown) {
     answer({ state: 'failed', message: asPhotonError(thrown).message });

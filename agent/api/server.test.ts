@@ -20,7 +20,7 @@ import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { type AgentServer, openChannel, readItems, readUsage, readVolumes } from '#api/agent-client.ts';
 import { type LogItem, usagePath, volumePath, volumesPath } from '#api/agent-protocol.ts';
-import { sendImage } from '#api/image-client.ts';
+import { sendArchive } from '#api/archive-client.ts';
 import { pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -295,11 +295,7 @@ test('an image needs the role deployer, a policy without registries and signatur
       yield config;
       for (let left = size; left > 0; left -= layer.length) yield layer;
     }
-    await sendImage(
-      await openChannel({ server, own, path: pushPath({ id, name: 'app', sizes }), signal }),
-      { sizes, read },
-      () => undefined,
-    );
+    await sendArchive(await openChannel({ server, own, path: pushPath({ id, name: 'app', sizes }), signal }), read);
   };
   const deployer = await listed({ role: 'deployer' });
   await assert.rejects(push(await listed()), refused('policy_refused', /needs the role deployer/));

@@ -65,7 +65,7 @@ before(async () => {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem, fingerprintSha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const target = { start: ({ command }: { command?: string[] }) => Promise.resolve(simulated(command)) };
-  const find = (service: string) => Promise.resolve(service === 'web' ? target : undefined);
+  const find = (service: string) => Promise.resolve({ web: target, task: { ...target, isHeld: true as const } }[service]);
   api = await openAgentApi({
     ...ports,
     listen: '127.0.0.1:0',
@@ -117,6 +117,20 @@ test('a terminal needs the role operator, a policy that allows it, and an instan
   await assert.rejects(open(anna), refused('policy_refused', /policy\.debug/));
   delete policy.debug;
   assert.equal(seen.started, 0);
+});
+
+test('the input of run needs what exec needs, is in the audit, and reaches only a container that waits for it', async () => {
+  const anna = await person('anna');
+  await assert.rejects(open(await person('ben', 'deployer'), 'task'), refused('policy_refused', /needs the role operator/));
+  policy.exec = false;
+  await assert.rejects(open(anna, 'task'), refused('policy_refused', /policy\.exec/));
+  delete policy.exec;
+  await assert.rejects(converse(await open(anna), { attach: true }, streamsWith()), /has started already/);
+  await assert.rejects(converse(await open(anna, 'task'), { command: ['sh'] }, streamsWith()), /has not started yet/);
+  assert.equal(seen.started, 0);
+  assert.equal(await converse(await open(anna, 'task'), { attach: true }, streamsWith()), 7);
+  assert.deepEqual(seen.reports, [{ user: 'anna', service: 'task', instance_id: 'web-0', command: 'run web-0' }]);
+  await waitFor('its removal', () => seen.removed === 1);
 });
 
 test('a policy can forbid exec alone; the audit has each exec and cp, without the values of variables', async () => {

@@ -25,6 +25,8 @@ import { commandLine } from './command-line.ts';
 
 /** A running container or process of an app. */
 export interface DebugTarget {
+  /** It is a container that waits for the request `attach` instead. */
+  isHeld?: true;
   /** Starts a command beside or in it. Removes everything if that fails, or if the signal fires before. */
   start(request: DebugRequest, signal: AbortSignal): Promise<DebugRun>;
 }
@@ -85,9 +87,12 @@ export class DebugSessions {
     try {
       const target = await find(service, instanceId);
       if (!target) return refuse(response, 404, 'not_found', 'the instance does not run on this node');
+      const forbidden = functionRefusal('exec', client, policy());
+      if (target.isHeld && forbidden !== undefined) return refuse(response, 403, 'policy_refused', forbidden);
       await converse(await grantChannel(request), async (asked, signal) => {
-        const forbidden = asked.exec && functionRefusal('exec', client, policy());
-        if (forbidden !== undefined)
+        if (asked.attach !== target.isHeld)
+          throw new PhotonError('conflict', `the instance ${target.isHeld ? 'has not started yet' : 'has started already'}`);
+        if (asked.exec && forbidden !== undefined)
           throw new PhotonError('policy_refused', forbidden, {
             next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
           });
@@ -107,7 +112,8 @@ export class DebugSessions {
 }
 
 /** The command line that the person could have typed. */
-function typed(instanceId: string, { command, copy, exec, image }: DebugRequest): string {
+function typed(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
+  if (attach) return commandLine(['run', instanceId]);
   if (copy)
     return commandLine(
       copy.action.startsWith('read') ? ['cp', `${instanceId}:${copy.path}`, '-'] : ['cp', '-', `${instanceId}:${copy.path}`],

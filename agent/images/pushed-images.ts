@@ -67,8 +67,12 @@ export class PushedImages {
     return true;
   }
 
-  /** Calls `open` for the bytes only if the node takes the image. Throws as `pushProblem` and `archiveOf`, and engine_*. */
-  async receive(user: string, request: PushRequest, open: () => Promise<AsyncIterator<Buffer>>): Promise<void> {
+  /** Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`, and engine_*. */
+  async receive(
+    user: string,
+    request: PushRequest,
+    open: (load: (sent: AsyncIterator<Buffer>) => Promise<void>) => Promise<void>,
+  ): Promise<void> {
     const { disk, log, report, store } = this.#options;
     const { id, name, sizes } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
@@ -78,10 +82,16 @@ export class PushedImages {
     this.#arriving.add(request);
     try {
       await report({ user, image: id, name });
-      const sent = await open();
-      await store.load(id, (tag) => archiveOf(request, tag, sent));
-      if (!(await this.keep(id))) throw new PhotonError('engine_failed', 'the engine has not kept the image');
-      log.info({ user, image: id, name }, 'loaded a pushed image');
+      await open(async (sent) => {
+        try {
+          await store.load(id, (tag) => archiveOf(request, tag, sent));
+          if (!(await this.keep(id))) throw new PhotonError('engine_failed', 'the engine has not kept the image');
+          log.info({ user, image: id, name }, 'loaded a pushed image');
+        } catch (thrown) {
+          log.warn({ err: asPhotonError(thrown), user, image: id }, 'could not load a pushed image');
+          throw thrown;
+        }
+      });
     } finally {
       this.#arriving.delete(request);
     }

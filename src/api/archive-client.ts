@@ -1,13 +1,20 @@
-// Sends the files of a new volume to an agent.
+// Sends the files of a new volume, or an image, to an agent. Reads no faster than the agent takes.
 import { on } from 'node:events';
 import type { WebSocket } from 'ws';
 import { PhotonError } from '#model/errors.ts';
 import { fieldsOf } from './agent-client.ts';
 import { plainText } from './agent-protocol.ts';
 
-/** Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the agent confirms. */
-export async function sendArchive(channel: WebSocket, read: () => AsyncIterable<Uint8Array>): Promise<void> {
-  let [problem, isSent] = ['the connection closed', false];
+/**
+ * Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the agent confirms. `onSent`
+ * gets the bytes so far.
+ */
+export async function sendArchive(
+  channel: WebSocket,
+  read: () => AsyncIterable<Uint8Array>,
+  onSent?: (bytes: number) => void,
+): Promise<void> {
+  let [problem, isSent, bytes] = ['the connection closed', false, 0];
   try {
     for await (const [data] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
       const [{ message, state } = {}] = fieldsOf(String(data));
@@ -18,7 +25,10 @@ export async function sendArchive(channel: WebSocket, read: () => AsyncIterable<
       }
       isSent = true;
       // If the agent has closed the channel, its last message says why.
-      for await (const chunk of read()) if (await new Promise((resolve) => channel.send(chunk, resolve))) break;
+      for await (const chunk of read()) {
+        if (await new Promise((resolve) => channel.send(chunk, resolve))) break;
+        onSent?.((bytes += chunk.length));
+      }
       // An archive that has become shorter must not keep the agent waiting.
       channel.send(Buffer.alloc(0), () => undefined);
     }

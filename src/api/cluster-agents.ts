@@ -5,6 +5,7 @@ import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
 import { trustedRoots } from '#plan/security/ca-record.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
@@ -29,7 +30,6 @@ import { findAgent } from './clients/find-agent.ts';
 import { type ClientIdentity, type ClientOptions, registerClient } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
 import { findRoot } from './find-root.ts';
-import { sendImage } from './image-client.ts';
 import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
@@ -49,19 +49,22 @@ const deletionMs = 150_000;
 
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
+  readonly role: PersonRole;
   readonly #options: ClusterAgentsOptions;
   readonly #own: ClientIdentity;
   /** Nodes that only a controller can reach. */
   readonly #relayed = new Set<string>();
 
-  private constructor(options: ClusterAgentsOptions, own: ClientIdentity) {
+  private constructor(options: ClusterAgentsOptions, own: ClientIdentity, role: PersonRole) {
+    this.role = role;
     this.#options = options;
     this.#own = own;
   }
 
   /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
   static async open(options: ClusterAgentsOptions): Promise<ClusterAgents> {
-    return new ClusterAgents(options, (await listedIdentity(options)) ?? (await register(options)));
+    const listed = await listedIdentity(options);
+    return new ClusterAgents(options, listed ?? (await register(options)), listed?.role ?? 'operator');
   }
 
   logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
@@ -105,7 +108,7 @@ export class ClusterAgents {
   }
 
   async pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void> {
-    await sendImage(await this.#channel(nodeId, pushPath(image), signal), image, onSent);
+    return sendArchive(await this.#channel(nodeId, pushPath(image), signal), () => image.read(), onSent);
   }
 
   async sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
@@ -186,10 +189,16 @@ export class ClusterAgents {
 }
 
 /** The operator's own certificate, if `store credentials` has listed it. */
-async function listedIdentity({ certificate, clusterId, store }: ClusterAgentsOptions): Promise<ClientIdentity | undefined> {
+async function listedIdentity({
+  certificate,
+  clusterId,
+  store,
+}: ClusterAgentsOptions): Promise<(ClientIdentity & { role: PersonRole }) | undefined> {
   if (!certificate) return undefined;
   const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
-  return kv && { ...certificate, close: () => Promise.resolve() };
+  const parsed = kv && parseEntry(clusterId, kv);
+  if (!parsed?.ok || parsed.kind !== 'client-certificate') return undefined;
+  return { ...certificate, role: parsed.entry.record.role, close: () => Promise.resolve() };
 }
 
 function register(options: ClusterAgentsOptions): Promise<ClientIdentity> {

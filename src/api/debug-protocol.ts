@@ -21,6 +21,8 @@ export interface DebugRequest {
   exec?: ExecOptions;
   /** Copies files, instead of running a command. */
   copy?: CopyRequest;
+  /** Starts the container of a task with `run.attached`, and connects to its own command. */
+  attach?: true;
 }
 
 /** The defaults are those of the app. */
@@ -76,6 +78,8 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     (command === undefined || isCommand(command)) &&
     (image === undefined || isText(image, /^[\x21-\x7e]{1,512}$/)) &&
     (terminal === undefined || (size !== undefined && isText(type, /^[\w.+-]{1,64}$/)));
+  const own = size && { terminal: { ...size, type: type as string } };
+  if (fields['attach'] === true) return isValid ? { attach: true, ...own } : undefined;
   const [exec, copy] = [execOf(fields['exec']), copyOf(fields['copy'])];
   if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
   if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined))) return undefined;
@@ -83,7 +87,7 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     ...(exec && { exec }),
     ...(command !== undefined && { command }),
     ...(image !== undefined && { image: image as string }),
-    ...(size && { terminal: { ...size, type: type as string } }),
+    ...own,
   };
 }
 

@@ -1,7 +1,7 @@
 // How a person sends an image to an agent. Both sides import this.
 //   GET /v1/images/{id} → 200 if the node has the image, and then it counts as just pushed; otherwise 404
 //   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its uncompressed layers,
-//     with these sizes. The agent sends one PushAnswer, at once if a part is wrong.
+//     with these sizes. The agent sends ArchiveAnswers, and fails at once if a part is wrong.
 // There are no file names and no tags: the agent writes the archive for its engine itself. 409: the node has no room.
 import { imageReference } from '#model/validation/startable.ts';
 import { isImageId } from '#plan/shared/image.ts';
@@ -28,11 +28,6 @@ export interface PushRequest {
   id: string;
   name: string;
   sizes: readonly number[];
-}
-
-/** Without a problem, the node has the image. */
-export interface PushAnswer {
-  problem?: string;
 }
 
 /** The path that asks whether a node has an image. */

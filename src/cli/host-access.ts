@@ -25,7 +25,7 @@ export interface GrantFlags {
 
 /** Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is printed. */
 export function printRequests(print: (text: string) => void, requests: readonly AccessRequest[], isStored = false): void {
-  for (const { access, executes, granted, later_revisions: isLater, placement, service } of requests) {
+  for (const { access, executes, granted, is_seen: isSeen, later_revisions: isLater, placement, service } of requests) {
     const { run } = executes;
     const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
     const program = run?.image ?? run?.command?.join(' ');
@@ -34,7 +34,7 @@ export function printRequests(print: (text: string) => void, requests: readonly 
       `service/${service} asks for access to the machine:`,
       ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
       ...(run ? [`  The grant holds for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
-      ...(run && isStored ? yamlLines(executes).map((line) => `    ${line}`) : []),
+      ...(run && isStored && !isSeen ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
     print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
   }

@@ -217,7 +217,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addDebugCommand(program, action, host);
   addExecCommand(program, action, host);
   addCopyCommand(program, action, host.streams);
-  addRunCommand(program, action, host.env);
+  addRunCommand(program, action, host);
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
   addInitCommand(program, action, host.env);

@@ -1,7 +1,7 @@
 // Fills in the defaults of records. Only this file and the schemas contain default values; a test compares the two.
 // Resolved parts keep the field names of the records, so that they can be written to the store.
 import type * as t from './generated.ts';
-import { abilitiesOf, driverOfRun } from './drivers.ts';
+import { abilitiesOf, driverOfRun, plainOptions } from './drivers.ts';
 import { machinePortsOf, publicationsOf } from './publish.ts';
 
 export interface Timings {
@@ -184,23 +184,6 @@ export interface ResolvedRun extends t.Run {
   stop_timeout_s: number;
   sandbox: Sandbox;
 }
-
-/** Fields that a container gets as they are. */
-const plainOptions = [
-  'ipc',
-  'hostname',
-  'domainname',
-  'dns',
-  'dns_search',
-  'dns_options',
-  'tty',
-  'stdin_open',
-  'cpu_shares',
-  'cpuset',
-  'memory_reservation_bytes',
-  'log_file_bytes',
-  'log_files',
-] as const;
 
 /** Fields without a default that only containers have. */
 export type ContainerOptions = Pick<

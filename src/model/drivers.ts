@@ -2,6 +2,24 @@
 // Guarantees: a driver of the schema does not compile without its row.
 import type { Assignment, DriverName, Run } from './generated.ts';
 
+/** Fields of `run` that a container gets as they are. */
+export const plainOptions = [
+  'ipc',
+  'hostname',
+  'domainname',
+  'dns',
+  'dns_search',
+  'dns_options',
+  'tty',
+  'stdin_open',
+  'attached',
+  'cpu_shares',
+  'cpuset',
+  'memory_reservation_bytes',
+  'log_file_bytes',
+  'log_files',
+] as const;
+
 /** Fields of `run` that only some drivers support. */
 export const driverFields = [
   'image',
@@ -28,19 +46,7 @@ export const driverFields = [
   'privileged',
   'network',
   'pid',
-  'ipc',
-  'hostname',
-  'domainname',
-  'dns',
-  'dns_search',
-  'dns_options',
-  'tty',
-  'stdin_open',
-  'cpu_shares',
-  'cpuset',
-  'memory_reservation_bytes',
-  'log_file_bytes',
-  'log_files',
+  ...plainOptions,
 ] as const satisfies readonly (keyof Run)[];
 
 type DriverField = (typeof driverFields)[number];

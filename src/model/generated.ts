@@ -680,6 +680,10 @@ export interface Run {
    */
   stdin_open?: boolean;
   /**
+   * Set by `photoncloud-ctl run`. The container starts only when an operator connects to its input and output, and has no logs.
+   */
+  attached?: boolean;
+  /**
    * Weight of the container while the CPUs are busy. It can only be lowered from the usual 1024.
    */
   cpu_shares?: number;

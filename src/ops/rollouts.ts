@@ -12,6 +12,7 @@ import { checkGranted } from './grants/plan.ts';
 import type { Consent } from './grants/requests.ts';
 import { writeWithGrant } from './grants/write.ts';
 import { type Changed, changeRecord, readValid } from './records/change.ts';
+import { type Difference, differences } from './records/differences.ts';
 import { entryOf, listKind, readOne } from './records/read.ts';
 import { obstacleOf } from './wait/rollout-progress.ts';
 
@@ -158,6 +159,8 @@ export function withRevision(service: Service, target: ServiceRevision): Service
 export interface Undone extends Changed {
   /** The revision that the service returns to. */
   target: ServiceRevision;
+  /** What that changes in the service. */
+  differences: Difference[];
   /** The rollout was paused, and continues. */
   resumed: boolean;
   /** Absent if the grant of the service has not changed. */
@@ -170,6 +173,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
   const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
   const records = revisions.map(({ record }) => record);
   let target!: ServiceRevision;
+  let undone: Difference[] = [];
   let resumed = false;
   let grant: Undone['grant'];
   const changed = await changeService(
@@ -178,13 +182,15 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
     (service) => {
       target = undoTarget(service, records, status, toRevision);
       resumed = updateOf(service).paused;
-      return withRevision(service, target);
+      const next = withRevision(service, target);
+      undone = differences(withPause(service, false), next);
+      return next;
     },
     writeWithGrant(context, { ...input, isUndo: true }, (one) => {
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
     }),
   );
-  return { ...changed, target, resumed, ...(changed.changed && grant && { grant }) };
+  return { ...changed, target, differences: undone, resumed, ...(changed.changed && grant && { grant }) };
 }
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */

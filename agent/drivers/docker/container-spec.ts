@@ -104,6 +104,14 @@ function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOp
   return { LogConfig: { Type: 'json-file', Config: { 'max-size': String(size ?? '16m'), 'max-file': String(files) } } };
 }
 
+/** What a person types and reads must not be kept. */
+const withoutLogs: HostConfig = { LogConfig: { Type: 'none', Config: {} } };
+
+/** Whether the container has `run.attached`. No image can set this option. */
+export function isAttached({ Config: config }: { Config: { StdinOnce: boolean } }): boolean {
+  return config.StdinOnce;
+}
+
 /** The security option that turns each profile off. */
 const withoutProfile = { seccomp: 'seccomp=unconfined', apparmor: 'apparmor=unconfined', selinux: 'label=disable' } as const;
 const profiles = Object.keys(withoutProfile) as (keyof typeof withoutProfile)[];
@@ -205,6 +213,7 @@ export function containerBody(
     ...(container.domainname && { Domainname: container.domainname }),
     ...(container.tty && { Tty: true }),
     ...(container.stdin_open && { OpenStdin: true }),
+    ...(container.attached && { OpenStdin: true, StdinOnce: true }),
     Labels: { ...container.labels, ...labels },
     Env: envOf({ ...spec.env, ...secretEnv }, container),
     // Without a signal, the engine uses that of the image.
@@ -221,6 +230,7 @@ export function containerBody(
       // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
       RestartPolicy: { Name: 'no' },
       ...(logs === 'json-file' ? boundedLogs(container) : {}),
+      ...(container.attached && withoutLogs),
       CapDrop: ['ALL'],
       CapAdd: sandbox.capAdd,
       SecurityOpt: [
@@ -325,8 +335,7 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
       // Otherwise the packet filter would take a shell on the machine's network for root.
       ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
       RestartPolicy: { Name: 'no' },
-      // What a person types and reads there must not be kept.
-      LogConfig: { Type: 'none', Config: {} },
+      ...withoutLogs,
       CapDrop: ['ALL'],
       CapAdd: capabilities,
       SecurityOpt: ['no-new-privileges'],

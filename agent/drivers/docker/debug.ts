@@ -1,4 +1,4 @@
-// Containers beside those of apps, for people.
+// Containers beside those of apps, for people, and their connections to containers with `run.attached`.
 // Guarantees: changes only containers with this node's debug label. Each is removed after its use, also by the next agent, and as soon as the
 // engine answers. Only `exec` and `cp` use Docker's EXEC.
 import { randomBytes } from 'node:crypto';
@@ -7,7 +7,8 @@ import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
 import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
-import { outputOf, startCopy, startExec } from './exec.ts';
+import { connectedRun, startCopy, startExec } from './exec.ts';
+import type { HeldStarts } from './held-starts.ts';
 import { copyCommand } from '#agent/debug/copy-command.ts';
 import { PhotonError } from '#model/errors.ts';
 import { type LocalPolicy, refused } from '#agent/policy.ts';
@@ -25,7 +26,7 @@ export interface DebugContainersOptions {
   socketPath?: string;
   /** If the person names none. */
   image: string;
-  engine: ContainerEngine;
+  engine: ContainerEngine & { held: HeldStarts };
   policy: LocalPolicy;
   clock: Clock;
   log: Log;
@@ -52,9 +53,10 @@ export class DebugContainers {
   }
 
   async find(service: string, instanceId: string): Promise<DebugTarget | undefined> {
-    const units = await this.#options.engine.list();
-    const unit = units.find(({ labels, state }) => labels.service === service && labels.instance === instanceId && state === 'running');
-    return unit && { start: (request, signal) => this.#start(unit, request, signal) };
+    const { engine } = this.#options;
+    const unit = (await engine.list()).find(({ labels }) => labels.service === service && labels.instance === instanceId);
+    if (unit && engine.held.has(unit.id)) return { isHeld: true, start: ({ terminal }) => this.#startHeld(unit, terminal) };
+    return unit?.state === 'running' ? { start: (request, signal) => this.#start(unit, request, signal) } : undefined;
   }
 
   /** Removes containers that are not in use. Repeats that until it succeeds. */
@@ -127,29 +129,32 @@ export class DebugContainers {
     try {
       const body = debugContainerBody({ ...spec, app });
       const { id } = await this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
-      return { ...(await this.#attach(id, terminal)), remove };
+      return { ...(await this.#attach(id, terminal, () => this.#docker.getContainer(id).start())), remove };
     } catch (thrown) {
       await remove();
       throw engineError(thrown, `start a container beside ${labels.instance}`);
     }
   }
 
-  /** Starts the container. */
-  async #attach(id: string, terminal: TerminalSize | undefined): Promise<Omit<DebugRun, 'remove'>> {
-    const [container, attached] = [this.#docker.getContainer(id), this.#stream.getContainer(id)];
-    const streams = { stream: true, stdin: true, stdout: true, stderr: true, hijack: true };
-    const socket = (await attached.attach(streams)) as Duplex;
-    socket.on('error', () => undefined);
-    const resize = async ({ columns, rows }: TerminalSize): Promise<void> => {
-      await container.resize({ h: rows, w: columns }).catch(() => undefined);
-    };
-    await container.start();
-    if (terminal) await resize(terminal);
-    return {
-      input: socket,
-      output: outputOf(socket, terminal !== undefined),
-      resize,
-      exitCode: async () => ((await attached.wait()) as { StatusCode: number }).StatusCode,
-    };
+  /** The container is that of a task: the loop stops and removes it. */
+  async #startHeld({ id, labels }: Unit, terminal: TerminalSize | undefined): Promise<DebugRun> {
+    return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch((thrown: unknown) => {
+      throw thrown instanceof PhotonError ? thrown : engineError(thrown, `connect to the container of ${labels.instance}`);
+    });
+  }
+
+  async #attach(id: string, terminal: TerminalSize | undefined, start: () => Promise<unknown>): Promise<DebugRun> {
+    const attached = this.#stream.getContainer(id);
+    const socket = (await attached.attach({ stream: true, stdin: true, stdout: true, stderr: true, hijack: true })) as Duplex;
+    const run = connectedRun(socket, this.#docker.getContainer(id), terminal !== undefined);
+    await start().catch((thrown: unknown) => {
+      socket.destroy();
+      throw thrown;
+    });
+    // Asked at once: the loop removes an ended task, perhaps before a slow reader has all its output.
+    const exited = attached.wait() as Promise<{ StatusCode: number }>;
+    exited.catch(() => undefined);
+    if (terminal) await run.resize(terminal);
+    return { ...run, exitCode: async () => (await exited).StatusCode };
   }
 }

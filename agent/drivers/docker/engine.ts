@@ -16,6 +16,7 @@ import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { fillVolumes } from './fill.ts';
 import type { Archives } from '#agent/state/archives.ts';
+import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts } from './mounts.ts';
@@ -26,7 +27,7 @@ import { outputBytes, outputOf } from '#agent/processes/output.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
-import { containerBody, healthcheckOf, imageVolumesOf, labelNames, labelsOf } from './container-spec.ts';
+import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf } from './container-spec.ts';
 import { readEnvFile } from '#agent/drivers/env-file.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
@@ -75,7 +76,7 @@ const outputLines = 2_000;
 const killTimeoutMs = 20_000;
 
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
-export function createDockerEngine(options: DockerOptions): ContainerEngine & { images: DockerImages } {
+export function createDockerEngine(options: DockerOptions): ContainerEngine & { images: DockerImages; held: HeldStarts } {
   return new DockerEngine(options);
 }
 
@@ -119,6 +120,7 @@ class DockerEngine implements ContainerEngine {
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
   readonly volumes: DockerVolumes;
+  readonly held: HeldStarts;
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
@@ -159,6 +161,7 @@ class DockerEngine implements ContainerEngine {
     });
     this.networks = new DockerNetworks(this.#work, options);
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
+    this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
@@ -351,6 +354,10 @@ class DockerEngine implements ContainerEngine {
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
+    await (isAttached(found) ? this.held.hold(id, () => this.#startInTurn(id, found)) : this.#startInTurn(id, found));
+  }
+
+  async #startInTurn(id: string, found: Docker.ContainerInspectInfo): Promise<void> {
     const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {
@@ -455,7 +462,7 @@ class DockerEngine implements ContainerEngine {
 
   async output(id: string): Promise<Output> {
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
-    if (!found) return { text: '', cut: false };
+    if (!found || isAttached(found)) return { text: '', cut: false };
     try {
       const stream = await buffer(await openLogs(this.#ask.getContainer(id), { follow: false, tail: outputLines }));
       const bytes = found.Config.Tty ? stream : withoutHeads(stream);

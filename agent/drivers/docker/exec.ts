@@ -4,7 +4,7 @@ import { type Duplex, Writable } from 'node:stream';
 import type Docker from 'dockerode';
 import { copyCommand, copyProbe } from '#agent/debug/copy-command.ts';
 import type { DebugRun } from '#agent/debug/sessions.ts';
-import { type CopyRequest, type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
+import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -22,14 +22,22 @@ export interface ExecTarget {
 
 const exit = { tries: 100, everyMs: 50 };
 
-/** The output on a connection that the engine has attached to a command. */
-export function outputOf(socket: Duplex, isTerminal: boolean): DebugRun['output'] {
-  return async (send) => {
-    const frames = new FrameSplitter();
-    for await (const chunk of socket as AsyncIterable<Buffer>) {
-      const parts = isTerminal ? [{ stream: outputStreams.stdout, bytes: chunk }] : frames.push(chunk);
-      for (const { bytes, stream } of parts) await send(stream, bytes);
-    }
+/** A command on a connection that the engine has attached to it. `resizable`: its container or EXEC. */
+export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resize'>, isTerminal: boolean): Omit<DebugRun, 'exitCode'> {
+  socket.on('error', () => undefined);
+  return {
+    input: socket,
+    output: async (send) => {
+      const frames = new FrameSplitter();
+      for await (const chunk of socket as AsyncIterable<Buffer>) {
+        const parts = isTerminal ? [{ stream: outputStreams.stdout, bytes: chunk }] : frames.push(chunk);
+        for (const { bytes, stream } of parts) await send(stream, bytes);
+      }
+    },
+    resize: async ({ columns, rows }) => {
+      await resizable.resize({ h: rows, w: columns }).catch(() => undefined);
+    },
+    remove: () => Promise.resolve(void socket.destroy()),
   };
 }
 
@@ -61,20 +69,11 @@ async function attach({ clock, container, signal }: ExecTarget, { command = [], 
   // As `_body`, the client does not repeat the options in the query.
   const options = { hijack: !detach, _query: {}, _body: { Detach: detach, Tty: tty } };
   const socket = await created.start(options);
-  socket.on('error', () => undefined);
+  const run = connectedRun(socket, created, tty);
   if (signal.aborted) socket.destroy();
   signal.addEventListener('abort', () => socket.destroy(), { once: true });
-  const resize = async ({ columns, rows }: TerminalSize): Promise<void> => {
-    await created.resize({ h: rows, w: columns }).catch(() => undefined);
-  };
-  if (terminal) await resize(terminal);
-  return {
-    input: detach ? discard() : socket,
-    output: outputOf(socket, tty),
-    resize,
-    exitCode: async () => (detach ? 0 : exitCodeOf(created, clock)),
-    remove: () => Promise.resolve(void socket.destroy()),
-  };
+  if (terminal) await run.resize(terminal);
+  return detach ? { ...run, input: discard(), exitCode: () => Promise.resolve(0) } : { ...run, exitCode: () => exitCodeOf(created, clock) };
 }
 
 function discard(): Writable {

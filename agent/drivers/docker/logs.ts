@@ -7,7 +7,7 @@ import { containerName } from '#model/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
 import { dockerClient } from './client.ts';
-import { labelsOf } from './container-spec.ts';
+import { isAttached, labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import { openLogs } from './stream.ts';
 
@@ -36,7 +36,7 @@ export class DockerLogs {
   /** Undefined if this node has no container of the instance. Ends after the current output, or with `follow` when the container is removed. */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const container = this.#docker.getContainer(containerName(this.#options.clusterId, instanceId));
-    return (await this.#exists(container)) ? this.#items(container, query, signal) : undefined;
+    return (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
   }
 
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -56,7 +56,7 @@ export class DockerLogs {
         at = fresh.at(-1)?.at ?? at;
         if (fresh.length > 0) yield fresh;
       }
-      if (!follow || (!isFirst && !(await this.#exists(container)))) return;
+      if (!follow || (!isFirst && !(await this.#hasLogs(container)))) return;
       if (isFirst) yield [{ live: true }];
       else await this.#options.clock.sleep(againMs, signal).catch(() => undefined);
     }
@@ -84,10 +84,11 @@ export class DockerLogs {
     }
   }
 
-  async #exists(container: Docker.Container): Promise<boolean> {
+  async #hasLogs(container: Docker.Container): Promise<boolean> {
     try {
-      const { cluster, node } = labelsOf((await container.inspect()).Config.Labels);
-      return cluster === this.#options.clusterId && node === this.#options.nodeId;
+      const found = await container.inspect();
+      const { cluster, node } = labelsOf(found.Config.Labels);
+      return cluster === this.#options.clusterId && node === this.#options.nodeId && !isAttached(found);
     } catch (error) {
       if (statusOf(error) === 404) return false;
       throw engineError(error, `inspect container ${container.id}`);

@@ -80,18 +80,19 @@ test('exec passes input, output, errors and the exit code, takes the options of 
   assert.match(records.map(({ reason }) => reason).join('\n'), /: exec -u 7 -w \/www -e KEY shop-web-0-\w+ -- sh -c/);
 });
 
-test('in a terminal, exec passes keys, the size and the exit code', async () => {
-  const line = commandLine([...commandOf('ctl'), 'exec', '-it', 'web', 'sh']);
-  const env = { ...process.env, ...ctlEnvironment(cluster.dir), SHELL: '/bin/sh', TERM: 'vt100' };
-  const terminal = spawn('script', ['-qefc', `stty rows 30 cols 100; ${line}`, '/dev/null'], { env });
-  let printed = '';
-  terminal.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));
-  const exited = once(terminal, 'exit');
-  await waitFor('the prompt', () => printed.includes('$ '));
-  terminal.stdin.write('echo $TERM $(stty size); exit 6\r');
-  assert.deepEqual(await exited, [6, null], printed);
-  assert.match(printed, /vt100 30 100\r\n/);
-});
+for (const verb of ['exec', 'run'])
+  test(`in a terminal, ${verb} passes keys, the size and the exit code`, async () => {
+    const line = commandLine([...commandOf('ctl'), verb, '-it', 'web', 'sh']);
+    const env = { ...process.env, ...ctlEnvironment(cluster.dir), SHELL: '/bin/sh', TERM: 'vt100' };
+    const terminal = spawn('script', ['-qefc', `stty rows 30 cols 100; ${line}`, '/dev/null'], { env });
+    let printed = '';
+    terminal.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));
+    const exited = once(terminal, 'exit');
+    await waitFor('the prompt', () => printed.includes('$ '));
+    terminal.stdin.write('echo $TERM $(stty size); exit 6\r');
+    assert.deepEqual(await exited, [6, null], printed);
+    assert.match(printed, verb === 'exec' ? /vt100 30 100\r\n/ : /xterm 30 100\r\n/);
+  });
 
 test('behind a proxy that denies EXEC, exec names debug, and cp does without it', async () => {
   const proxy = await startSocketProxy(engine.socketPath, local('proxy.sock'));
@@ -183,11 +184,39 @@ test('run has the variables, volumes and callees of its service, prints all outp
   assert.deepEqual(await records(), earlier);
 });
 
+test('run passes input, output and errors unchanged, is audited, and keeps no logs', async () => {
+  const input = 'a line\r\n\u001b[1mno end'.repeat(50_000);
+  const { code, stderr, stdout } = await cluster.ctl(['run', 'web', 'sh', '-c', 'cat; echo error >&2; exit 4'], input);
+  assert.deepEqual([code, stdout === input], [4, true], stderr);
+  assert.match(stderr, /^error$/m);
+  const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested']);
+  const instances = records.flatMap(({ reason }) => /: run (shop-web-run-\S+)/.exec(reason ?? '')?.[1] ?? []);
+  assert.notDeepEqual(instances, []);
+  for (const instance of instances) assert.equal((await cluster.ctl(['logs', instance])).stdout, '');
+});
+
+test('a command that ends before its input has its whole output and its exit code, also with a slow reader', () => {
+  for (const verb of ['exec', 'run']) {
+    const line = commandLine([...commandOf('ctl'), verb, 'web', 'sh', '-c', 'head -c 9000000; exit 2']);
+    const script = `yes | ${line} | dd bs=100 status=none | wc -c; echo \${PIPESTATUS[1]}`;
+    assert.equal(
+      execFileSync('bash', ['-c', script], { env: { ...process.env, ...ctlEnvironment(cluster.dir) } }).toString(),
+      '9000000\n2\n',
+    );
+  }
+});
+
+test('with -o json, run has no input, and prints lines of its logs', async () => {
+  const { code, stderr, stdout } = await cluster.ctl(['-o', 'json', 'run', 'web', 'sh', '-c', 'cat; echo logged; exit 3'], 'unread');
+  assert.deepEqual([code, (JSON.parse(stdout) as { text: string }).text], [3, 'logged'], stderr);
+});
+
 test('run prints output while its command runs, and Ctrl-C ends that', async () => {
   const [program, ...args] = [...commandOf('ctl'), 'run', 'web', 'sh', '-c', 'trap exit TERM; echo begun; sleep 7777 & wait'];
   const running = spawn(program, args, { env: { ...process.env, ...ctlEnvironment(cluster.dir) }, stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(running, 'exit');
   assert.equal(String(await once(running.stdout, 'data')), 'begun\n');
+  assert.doesNotMatch(await ctl('stack', 'status', 'shop'), /-run-/);
   running.kill('SIGINT');
   assert.deepEqual(await exited, [130, null]);
   assert.doesNotMatch(await ctl('get', 'service'), /-run-/);
@@ -195,7 +224,7 @@ test('run prints output while its command runs, and Ctrl-C ends that', async () 
 });
 
 test('a stopped stack has no containers, and starts with its data', async () => {
-  await ctl('stack', 'stop', 'shop', '--wait');
+  assert.match(await ctl('stack', 'stop', 'shop', '--wait'), /^shop-web:? +stopped$/m);
   await eventually(cluster, 'no container', async () => (await containers(engine, cluster)).length === 0);
   assert.match(await ctl('stack', 'list'), /shop +0\/2 +stopped/);
   await ctl('stack', 'start', 'shop', '--wait');

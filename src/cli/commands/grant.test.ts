@@ -412,7 +412,10 @@ test('run needs a grant of its own: a deployer gets no access by it, and an inte
   }
   assert.doesNotMatch(await audit(), /-run-/);
   await run(context, ['delete', 'service', 'plain']);
-  assert.equal((await settle(context, run(interrupted, ['run', allow, 'web', 'id'])))[0], 130);
+  const [code, brief] = await settle(context, run(interrupted, ['run', allow, 'web', 'id']));
+  assert.deepEqual([code, /asks for access/.test(brief), /args:/.test(brief)], [130, true, false], brief);
+  await putAs(context, keyOf('demo', 'service', 'web'), withRun({ env: { LD_PRELOAD: '/data/evil' } }, data));
+  assert.match((await settle(context, run(interrupted, ['run', 'web', 'id'])))[1], /LD_PRELOAD/);
   assert.match(await audit(), /grant\/web-run-/);
   assert.deepEqual(
     await keys(),

@@ -7,9 +7,10 @@ import { waitServices } from '#ops/wait/services.ts';
 import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';
+import { describeDifference } from '#ops/records/differences.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import { printResult, printsData } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 export function addRolloutCommands(program: Command, anyAction: Action): void {
@@ -77,11 +78,15 @@ async function undo(context: Context, service: string, flags: GrantFlags, toRevi
 }
 
 /** The text after the name of the service. */
-export function describeUndone({ changed, grant, id, resumed, target }: Undone): string {
+export function describeUndone({ changed, differences, grant, id, resumed, target }: Undone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   if (!changed) return `is at ${about} already`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
-  return `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}${grant ? `\ngrant/${id} ${grant}` : ''}`;
+  return [
+    `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
+    ...differences.map((one) => `    ${visible(describeDifference(one))}`),
+    ...(grant ? [`grant/${id} ${grant}`] : []),
+  ].join('\n');
 }
 
 async function history(context: Context, service: string): Promise<number> {

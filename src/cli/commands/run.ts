@@ -1,19 +1,20 @@
 // run SERVICE [COMMAND…]: runs a command once in a new container of a service, as `docker compose run --rm` does.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { runOnce } from '#ops/jobs/one-off.ts';
-import type { OneOff } from '#plan/stacks/one-off.ts';
+import { NotAttached, type OneOffInput, runOnce } from '#ops/jobs/one-off.ts';
 import { type Action, idArgument, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';
 import type { Environment } from '#cli/options.ts';
-import { follow, printWarnings } from '#cli/output/result.ts';
+import { follow, printsData, printWarnings } from '#cli/output/result.ts';
+import { converse, type Streams, terminalOf } from './debug/index.ts';
 import { commandOptions } from './exec.ts';
 import { exitCodeOfRun } from './job.ts';
 import { LogPrinter } from './logs/print.ts';
 
-export function addRunCommand(program: Command, action: Action, env: Environment): void {
+export function addRunCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
   const command = program
     .command('run')
     .description('run COMMAND once with the image, variables and volumes of SERVICE; the exit code is that of COMMAND')
@@ -25,10 +26,21 @@ export function addRunCommand(program: Command, action: Action, env: Environment
     .addOption(new Option('--rm').hideHelp())
     .addOption(allowFlag())
     .action(
-      onService(action)((context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], user, workdir }) => {
+      onService(action)(async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
         const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
-        const request = { id: context.random.hex(3), command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
-        return run(context, { ...request, service }, allowHostAccess);
+        const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
+        const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
+        const attached = {
+          attach: 'terminal' in request ? 'terminal' : 'pipes',
+          converse: (channel: WebSocket) => converse(channel, request, streams),
+        } as const;
+        try {
+          return await run(context, { ...input, ...(!printsData(context) && attached) }, allowHostAccess);
+        } catch (thrown) {
+          if (!(thrown instanceof NotAttached)) throw thrown;
+          printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
+          return run(context, input, allowHostAccess);
+        }
       }),
     );
 }
@@ -39,17 +51,19 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
-async function run(context: Context, input: OneOff & { service: string }, allowHostAccess: boolean): Promise<number> {
+async function run(context: Context, input: Omit<OneOffInput<WebSocket>, 'id'>, allowHostAccess: boolean): Promise<number> {
+  const id = context.random.hex(3);
   const printer = new LogPrinter(context);
   const ended = await withConsent(context.terminal, { allowHostAccess, isStored: true }, (consent) =>
-    follow(runOnce(context, { ...input, ...consent }), (event) => {
+    follow(runOnce(context, { ...input, ...consent, id }), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });
       else if (event.type !== 'instance') printer.print(event);
     }),
   );
+  if (typeof ended === 'number') return ended;
   if (!ended && context.signal.aborted) return exitCodes.interrupted;
-  if (!ended) throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant');
+  if (!ended) throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant or its connection');
   if (ended.exit_code === undefined && ended.message !== undefined) printWarnings(context, { warnings: [ended.message] });
   return exitCodeOfRun(ended);
 }

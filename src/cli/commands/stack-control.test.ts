@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { replicasOf } from '#model/defaults.ts';
 import { revisionOf } from '#model/digest.ts';
-import type { Node, Service } from '#model/generated.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { JobRun, Node, Service } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
@@ -83,7 +84,7 @@ test('rollback undoes only the last deployment that updated a service, and only 
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });
   await ctl(context, 'stack', 'restart', 'shop');
-  for (const text of [/shop-web returns to .*web:1/, /shop-web is at .*web:1 already/]) {
+  for (const text of [/shop-web returns to .*web:1\n[^]*\$\.run\.image: "web:2" → "web:1"\n/, /shop-web is at .*web:1 already/]) {
     await ctl(context, 'stack', 'rollback', 'shop');
     assert.match(context.printed.out, text);
     assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);
@@ -120,6 +121,53 @@ test('stack logs merges the output of a stack, and logs takes a short name', asy
   await settle(context, ctl(context, 'stack', 'logs', 'shop'));
   await settle(context, ctl(context, 'logs', '-t', 'db'));
   assert.equal(context.printed.out, 'shop-web-0 | request\nshop-db-0  | query\nshop-db-0 | 1970-01-01T00:00:00.002Z query\n');
+});
+
+test('stack logs has the output of a job that has ended', async () => {
+  const context = await shop({ openAgents: new MemoryAgents({ n1: { logs: { task: () => [[lineAt(1, 'migrated')]] } } }).openAgents });
+  const [{ key, value } = assert.fail()] = (await context.store.list(prefixOf('demo', 'job-run'))).kvs;
+  const tasks = [{ index: 0, state: 'succeeded', attempts: 1, instance_id: 'task', node_id: 'n1' }];
+  await putAs(context, key, { ...(JSON.parse(value) as object), state: 'succeeded', tasks });
+  await settle(context, ctl(context, 'stack', 'logs', 'shop'));
+  assert.equal(context.printed.out, 'task | migrated\n');
+});
+
+test("Compose's names for the commands of a stack lead to ours", async () => {
+  await assert.rejects(ctl(testContext(), 'stack', 'up', '-d', 'shop'), { exitCode: 2, next: /stack deploy STACK/ });
+  await assert.rejects(ctl(testContext(), 'stack', 'ps'), { exitCode: 2, next: /stack status STACK/ });
+});
+
+test('run gives a deployer no input, and says so', async () => {
+  const agents = Object.assign(new MemoryAgents(), { role: 'deployer' as const });
+  const context = await shop({ openAgents: agents.openAgents });
+  await settle(context, ctl({ ...context, signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
+  assert.match(context.printed.err, /the command gets no input and no terminal: this needs the role operator/);
+  assert.equal(agents.opened, 0);
+});
+
+test('if the agent refuses the connection, run deletes its job, and runs the command without input', async () => {
+  const stop = new AbortController();
+  const agents = new MemoryAgents();
+  agents.openDebug = () => Promise.reject(new PhotonError('policy_refused', 'policy.exec'));
+  const context = await shop({ signal: stop.signal, openAgents: agents.openAgents });
+  const nextJob = async (isAttached: boolean): Promise<Service> => {
+    for (; ; await context.clock.sleep(10)) {
+      const jobs = (await services(context)).filter(({ name }) => name.includes('-run-'));
+      if (jobs[0] && jobs.every(({ run }) => (run?.attached === true) === isAttached)) return jobs[0];
+    }
+  };
+  const act = async (): Promise<void> => {
+    const { name: service } = await nextJob(true);
+    await context.clock.sleep(1000);
+    const [{ value } = assert.fail()] = (await context.store.list(prefixOf('demo', 'job-run', service))).kvs;
+    const job = { run_id: (JSON.parse(value) as JobRun).run_id, index: 0, attempt: 1 };
+    const task = { service, instance_id: 'task', node_id: 'n1', ip: '10.0.0.1', port: 80, state: 'starting', job };
+    await putAs(context, keyOf('demo', 'instance', service, 'task'), task);
+    await nextJob(false);
+    stop.abort();
+  };
+  assert.equal((await settle(context, Promise.all([ctl(context, 'run', 'db', 'sh'), act()])))[0], 130);
+  assert.match(context.printed.err, /the command gets no input and no terminal: policy.exec/);
 });
 
 test('node label sets and removes labels, and keeps the others', async () => {

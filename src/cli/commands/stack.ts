@@ -1,6 +1,6 @@
 // stack deploy|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/errors.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import { deleteStack } from '#ops/stacks/delete.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
@@ -21,6 +21,15 @@ import { composeOptions } from './compose.ts';
 import { finishDeletion } from './delete.ts';
 import { printFailedOutput } from './logs/last-output.ts';
 import { addStackControl } from './stack-control.ts';
+
+/** What Docker Compose and Swarm call our commands. They only lead to ours, because their options differ. */
+const otherNames = {
+  up: 'photoncloud-ctl stack deploy STACK',
+  ps: 'photoncloud-ctl stack status STACK',
+  down: 'photoncloud-ctl stack delete STACK',
+  rm: 'photoncloud-ctl stack delete STACK',
+  ls: 'photoncloud-ctl stack list',
+};
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
 export function addStackCommands(program: Command, action: Action, env: Environment): void {
@@ -54,6 +63,13 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .description('show the services of a stack, and what they wait for')
     .action(action((context, stack) => status(context, stack)));
   addStackControl(stacks, action);
+  for (const [theirs, ours] of Object.entries(otherNames))
+    stacks
+      .command(`${theirs} [words...]`, { hidden: true })
+      .allowUnknownOption()
+      .action(() => {
+        throw new PhotonError('invalid_argument', `there is no command stack ${theirs}`, { next: `Use: ${ours}` });
+      });
   stacks
     .command('delete <stack>')
     .description('stop and delete the services of a stack; the data in their volumes stays')

@@ -203,7 +203,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   identity_lost: joinAgain,
   // Instances.
   image_missing:
-    "push the image or correct run.image; if the registry requires a login, run docker login on the node as the agent's user. The agent retries the pull",
+    "push the image or correct run.image; if a compose file builds it, add --build to stack deploy; if the registry requires a login, run docker login on the node as the agent's user. The agent retries the pull",
   port_taken: (_, { port }) =>
     `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or change host_port in run, run.publish or extra_ports; without host_port the controller chooses another port`,
   waiting: 'check that the agent reaches the store',

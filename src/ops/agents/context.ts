@@ -4,6 +4,7 @@ import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 
@@ -15,6 +16,8 @@ export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | '
  * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
  */
 export interface Agents<Channel = unknown> {
+  /** As which the agents know the person. */
+  readonly role: PersonRole;
   /** The output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
   logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
   /** Deleted instances whose output the node keeps, with this name or of the service with this name. `ownPrograms` lists our programs. */
@@ -26,7 +29,7 @@ export interface Agents<Channel = unknown> {
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Whether a node has a pushed image. It then keeps it as if it was pushed now. */
   keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
-  /** Throws `conflict` if the node has no room, and `engine_failed` if it can't load the image. `onSent` gets the bytes so far. */
+  /** Throws `conflict` if the node has no room, and the reason if it can't load the image. `onSent` gets the bytes so far. */
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
   sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;

@@ -17,6 +17,8 @@ export interface AccessRequest extends GrantTerms {
   id: string;
   /** The part of `access` that the present grant has already. */
   granted: string[];
+  /** Apart from what the operator has just typed, `executes` is what another grant holds for. */
+  is_seen?: true;
   /** The fields of the service that decide what executes. */
   executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'mesh_mode'>>;
 }

@@ -1,18 +1,19 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
 import { revisionOf } from '#model/digest.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import { parseEntry } from '#model/entry.ts';
-import { PhotonError } from '#model/errors.ts';
-import type { JobRun, MTLSPolicy, Service, ServiceRevision } from '#model/generated.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Grant, JobRun, MTLSPolicy, Run, Service, ServiceRevision } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import type { AgentsContext } from '#ops/agents/context.ts';
+import type { Agents, AgentsContext, PlacedInstance } from '#ops/agents/context.ts';
 import type { LogEvent } from '#ops/agents/logs/merger.ts';
 import { readLogs } from '#ops/agents/logs/read.ts';
 import { type Change, subjectOf } from '#ops/apply/change.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';
-import { confirmedGrants } from '#ops/grants/plan.ts';
-import type { Consent } from '#ops/grants/requests.ts';
+import { confirmedGrants, type GrantChange } from '#ops/grants/plan.ts';
+import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { checkChange, readValid } from '#ops/records/change.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { nameOf } from '#ops/records/kinds.ts';
@@ -20,6 +21,8 @@ import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 import type { WarningEvent } from '#ops/stream.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { waitRows } from '#ops/wait/rows.ts';
+import { functionRefusal } from '#plan/access/api-access.ts';
+import { isGrantedAsItIs } from '#plan/access/grants.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from '#plan/stacks/one-off.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { readJobOutput } from './output.ts';
@@ -29,31 +32,80 @@ import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
 
-/**
- * Yields the output, and returns the ended run; undefined if the signal fired or the run was deleted. Throws `not_found`, `invalid_*`,
- * `conflict`, and `GrantNeeded` if the service has access to its machine.
- */
-export async function* runOnce(
-  context: AgentsContext,
-  input: OneOff & Consent & { service: string },
-): AsyncGenerator<OneOffEvent, JobRun | undefined> {
-  const { changes, job } = await planRecords(context, input);
-  const grants = await confirmedGrants(context, changes.map(subjectOf), input);
-  try {
-    const { error } = (await writeChanges(context, changes, input, grants)).find((one) => one.error) ?? {};
-    if (error) throw new PhotonError(error.code, error.message);
-    return yield* followRun(context, (await createRun(context, job)).run);
-  } finally {
-    for (const { kind, ids, name } of changes.map(({ manifest }) => manifest)) {
-      const found = await readOne(context, kind, ids);
-      const { error } = found ? await deleteFound(context, found) : {};
-      if (error) yield { type: 'warning', message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}` };
-    }
+/** The command has not started, because the person can't be connected to it. It can still run without `attach`. */
+export class NotAttached extends PhotonError {
+  constructor(why: string) {
+    super('unsupported', why);
   }
 }
 
-async function planRecords(context: OpContext, input: OneOff & { service: string }): Promise<{ job: string; changes: Change[] }> {
+/** With `attach`, `converse` speaks `src/api/debug-protocol.ts`, and returns the exit code. */
+export type OneOffInput<Channel> = OneOff & Consent & { service: string; converse?: (channel: Channel) => Promise<number | undefined> };
+
+/** Most reasons to wait end by themselves within this time. */
+const quietMs = 5000;
+const connectAgainMs = { step: 100, most: 1000 };
+
+/**
+ * Returns the exit code of `converse`; without it yields the output, and returns the ended run. Undefined if the signal fired or the run was
+ * deleted. Throws `not_found`, `invalid_*`, `conflict`, `NotAttached`, and `GrantNeeded` if the service has access to its machine.
+ */
+export async function* runOnce<Channel>(
+  context: AgentsContext<Channel>,
+  input: OneOffInput<Channel>,
+): AsyncGenerator<OneOffEvent, JobRun | number | undefined> {
   const { record: service } = await readValid(context, 'service', [input.service]);
+  const agents = input.attach && service.run && (await openAsOperator(context, service.run));
+  try {
+    const { changes, job } = await planRecords(context, service, input);
+    const grants = await confirmRecords(context, service, changes, input);
+    try {
+      const { error } = (await writeChanges(context, changes, input, grants)).find((one) => one.error) ?? {};
+      if (error) throw new PhotonError(error.code, error.message);
+      const { run } = await createRun(context, job);
+      if (!agents) return yield* followRun(context, run);
+      const channel = yield* connect(context, agents, run);
+      return channel === undefined ? yield* untilEnded(context, run) : await input.converse?.(channel);
+    } finally {
+      yield* deleteRecords(context, changes);
+    }
+  } finally {
+    await agents?.close();
+  }
+}
+
+async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run): Promise<Agents<Channel>> {
+  if (!abilitiesOf(run).fields.includes('attached')) throw new NotAttached('the service runs as a process');
+  const agents = await context.openAgents();
+  const refusal = functionRefusal('exec', agents, {});
+  if (refusal === undefined) return agents;
+  await agents.close();
+  throw new NotAttached(refusal);
+}
+
+async function confirmRecords(context: OpContext, service: Service, changes: Change[], consent: Consent): Promise<GrantChange[]> {
+  try {
+    return await confirmedGrants(context, changes.map(subjectOf), consent);
+  } catch (thrown) {
+    if (!(thrown instanceof GrantNeeded)) throw thrown;
+    const found = await readOne(context, 'grant', [service.name]);
+    if (!isGrantedAsItIs(service, found && (entryOf(found)?.record as Grant | undefined))) throw thrown;
+    throw new GrantNeeded(
+      thrown.requests.map((one) => ({ ...one, is_seen: true })),
+      thrown.mayGrant,
+    );
+  }
+}
+
+async function* deleteRecords(context: OpContext, changes: readonly Change[]): AsyncGenerator<WarningEvent, void> {
+  for (const { kind, ids, name } of changes.map(({ manifest }) => manifest)) {
+    const found = await readOne(context, kind, ids);
+    const { error } = found ? await deleteFound(context, found) : {};
+    if (error) yield { type: 'warning', message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}` };
+  }
+}
+
+async function planRecords(context: OpContext, service: Service, input: OneOff): Promise<{ job: string; changes: Change[] }> {
   const { name, run } = service;
   if (!run) throw new PhotonError('invalid_argument', 'has no run, so there is nothing to start', { where: `service/${name}` });
   const job = oneOffJob({ ...service, run }, input, await digestOf(context, service));
@@ -83,17 +135,59 @@ async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerat
     if (event.type === 'line') lines++;
     if (event.type !== 'empty') yield event;
   }
-  const waiting = waitRun(context, { run: id });
-  let next = await waiting.next();
-  for (; !next.done; next = await waiting.next()) if (next.value.type === 'store') yield next.value;
-  const { run } = next.value;
-  if (!run || !isOver(run)) return undefined;
-  if (lines === 0) yield* storedOutput(context, id);
+  const run = yield* untilEnded(context, created);
+  if (run && lines === 0) yield* storedOutput(context, id);
   return run;
 }
 
-/** Waits until the task runs or has ended: until then, the message of the run says what it waits for. */
-async function* untilStarted(context: OpContext, created: JobRun): AsyncGenerator<OneOffEvent, void> {
+async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {
+  const waiting = waitRun(context, { run: `${service}/${id}` });
+  let next = await waiting.next();
+  for (; !next.done; next = await waiting.next()) if (next.value.type === 'store') yield next.value;
+  const { run } = next.value;
+  return run && isOver(run) ? run : undefined;
+}
+
+/** Undefined if the run has ended before its container was ready, or the signal fired. Throws `NotAttached`. */
+async function* connect<Channel>(
+  context: OpContext,
+  agents: Agents<Channel>,
+  created: JobRun,
+): AsyncGenerator<OneOffEvent, Channel | undefined> {
+  const over = new AbortController();
+  const signal = AbortSignal.any([context.signal, over.signal]);
+  let task: PlacedInstance | undefined;
+  // Only the agent knows when the container waits for its connection.
+  const ask = async (): Promise<Channel | NotAttached | undefined> => {
+    for (let tries = 1; !signal.aborted; ) {
+      try {
+        if (task) return await agents.openDebug(task, context.signal);
+      } catch (thrown) {
+        const { code, message } = asPhotonError(thrown);
+        if (code !== 'not_found' && !signal.aborted) return new NotAttached(message);
+        tries++;
+      }
+      await context.clock.sleep(Math.min(tries * connectAgainMs.step, connectAgainMs.most), signal).catch(() => undefined);
+    }
+    return undefined;
+  };
+  const asked = ask().finally(() => over.abort());
+  try {
+    yield* untilStarted({ ...context, signal }, created, (seen) => (task = seen));
+  } finally {
+    over.abort();
+  }
+  const answer = await asked;
+  if (answer instanceof NotAttached) throw answer;
+  return answer;
+}
+
+/** Waits until the task runs or has ended: until then, the message of the run says what it waits for. `see` gets its instance. */
+async function* untilStarted(
+  context: OpContext,
+  created: JobRun,
+  see?: (task: PlacedInstance | undefined) => void,
+): AsyncGenerator<OneOffEvent, void> {
   const instances = prefixOf(context.clusterId, 'instance', created.service);
   let run: JobRun | undefined;
   const { rows, watched } = runRows(context, [created], (seen) => (run = seen?.record));
@@ -101,17 +195,22 @@ async function* untilStarted(context: OpContext, created: JobRun): AsyncGenerato
     ...row,
     evaluate: (mirror: Mirror): Progress => {
       const progress = row.evaluate(mirror);
-      const found = [...mirror.entries(instances)].map((kv) => parseEntry(context.clusterId, kv));
-      const isRunning = found.some((one) => one?.ok && one.kind === 'instance' && one.entry.record.state !== 'starting');
-      return isRunning ? { state: 'done', text: '' } : { ...progress, text: progress.state === 'waiting' ? (run?.message ?? '') : '' };
+      const task = [...mirror.entries(instances)]
+        .map((kv) => parseEntry(context.clusterId, kv))
+        .flatMap((one) => (one?.ok && one.kind === 'instance' ? [one.entry.record] : []))
+        .find(({ job }) => job?.run_id === created.run_id);
+      see?.(task);
+      if (task && task.state !== 'starting') return { state: 'done', text: '' };
+      return { ...progress, text: progress.state === 'waiting' ? (run?.message ?? '') : '' };
     },
   }));
   let shown = '';
-  for await (const event of waitRows(context, { rows: started, watched: [...watched, instances] }, forEverMs)) {
-    if (event.type === 'store') yield event;
-    const text = event.type === 'progress' ? (event.rows[0]?.text ?? '') : '';
-    if (text !== '' && text !== shown) yield { type: 'warning', message: (shown = text) };
-  }
+  for (const limitMs of [quietMs, forEverMs])
+    for await (const event of waitRows(context, { rows: started, watched: [...watched, instances] }, limitMs)) {
+      if (event.type === 'store') yield event;
+      const text = event.type === 'progress' && limitMs === forEverMs ? (event.rows[0]?.text ?? '') : '';
+      if (text !== '' && text !== shown) yield { type: 'warning', message: (shown = text) };
+    }
 }
 
 /** For an agent that serves or keeps no output: the store has its end. */

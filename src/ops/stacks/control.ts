@@ -10,6 +10,7 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import { entryOf } from '#ops/records/read.ts';
 import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
+import { isOneOff } from '#plan/stacks/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import type { MessageEvent } from './events.ts';
@@ -32,7 +33,7 @@ export async function* selectServices(context: OpContext, { services = [], stack
       expected: `one of ${all.map((one) => one.name.slice(stack.length + 1)).join(', ')}`,
     });
   });
-  return services.length === 0 ? all : [...new Set(named)];
+  return services.length === 0 ? all.filter((one) => !isOneOff(one)) : [...new Set(named)];
 }
 
 /** Those with permanent instances. Throws `invalid_argument` if another one is named. */

@@ -1,11 +1,12 @@
 // Deletes the services, jobs and policies of a stack. The data of its volumes stays.
 import { count } from '#model/count.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { Volume } from '#model/generated.ts';
+import type { Service, Volume } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
+import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { StackEvent } from './events.ts';
 import { findStack } from './records.ts';
 
@@ -33,6 +34,8 @@ export async function* deleteStack(
   const volumes = (await listKind(context, 'volume')).flatMap((one) => (entryOf(one)?.record as Volume | undefined) ?? []);
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };
+  const built = [...builtImagesOf(services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? [])).keys()];
+  if (built.length > 0) yield { type: 'note', message: `To deploy the stack again, add --build, for ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
   const places = kept.map(

@@ -4,6 +4,7 @@ import type { Entry } from '#model/entry.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
+import { isOneOff } from '#plan/stacks/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { obstacleOf, progressOf } from '#ops/wait/rollout-progress.ts';
 import { runProgress } from '#ops/jobs/progress.ts';
@@ -30,7 +31,7 @@ export function isDone({ state }: ServiceState): boolean {
   return state === 'ready' || state === 'completed' || state === 'succeeded';
 }
 
-/** The states of the valid services, in the same order. */
+/** The states of the valid services, in the same order, without the jobs of `run`. */
 export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
   const [statuses, instances, runs] = await Promise.all([
     listKind(context, 'service-status'),
@@ -39,7 +40,7 @@ export async function readStates(context: OpContext, services: readonly Found[])
   ]);
   return services.flatMap((found) => {
     const entry = entryOf(found) as Entry<Service> | undefined;
-    if (!entry) return [];
+    if (!entry || isOneOff(entry.record)) return [];
     const own = (all: readonly Found[]): Found[] => all.filter((one) => idsOfFound(one)[0] === entry.record.name);
     const valid = <R>(all: readonly Found[]): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
     if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));

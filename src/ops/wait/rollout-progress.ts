@@ -45,7 +45,9 @@ export function progressOf(target: Target, observed: Observed): Progress {
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
   const desired = observed.replicas ?? status.desired;
   const { completed = 0 } = status;
-  const counts = `${status.ready}/${desired} ready, ${completed > 0 ? `${completed} completed, ` : ''}${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
+  const stopping = instances.length === 0 ? 'stopped' : `${instances.length} still stopping`;
+  const running = `${status.ready}/${desired} ready, ${completed > 0 ? `${completed} completed, ` : ''}${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
+  const counts = observed.replicas === 0 ? stopping : running;
   const found = obstacleOf(target.service, status, instances);
   const why = found && `${found.what}${found.reason}: ${found.message}`;
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };

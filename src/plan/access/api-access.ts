@@ -31,7 +31,7 @@ export function isAccepted(client: ClientCertificate, revocation: RevokedCertifi
 }
 
 /** Why the person may not use a function on this node; undefined if it is allowed. */
-export function functionRefusal(asked: ApiFunction, { role }: ClientCertificate, policy: NodePolicy): string | undefined {
+export function functionRefusal(asked: ApiFunction, { role }: Pick<ClientCertificate, 'role'>, policy: NodePolicy): string | undefined {
   const { role: needed, rule } = functions[asked];
   if (personRoles.indexOf(role) < personRoles.indexOf(needed)) return `this needs the role ${needed}, and you have ${role}`;
   const against = rule === undefined ? ruleAgainstPushes(policy) : policy[rule] === false ? rule : undefined;

@@ -24,7 +24,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.files.owner run.restart_policy
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
-      run.publish.port run.publish.protocol
+      run.publish.port run.publish.protocol run.attached
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target

@@ -8,7 +8,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
-import { clusterVolumesOf, nameAccessOf, type Reserved } from './reserved.ts';
+import { clusterVolumesOf, nameAccessOf, type Reserved, reservedBy } from './reserved.ts';
 
 /** What a grant must cover. */
 export interface Workload {
@@ -85,6 +85,11 @@ export function workloadOfService(
       ...(service.pre_stop && { pre_stop: service.pre_stop }),
     },
   );
+}
+
+/** Whether an operator has seen what the service executes: a grant for later revisions does not show that. */
+export function isGrantedAsItIs(service: Service, grant: Grant | undefined): boolean {
+  return grant?.spec_sha256 !== undefined && grant.spec_sha256 === workloadOfService(service, reservedBy([grant])).spec;
 }
 
 /** An instance that an operator has registered, with the record of its node if that is known. */

@@ -1,8 +1,7 @@
 // Pins the services of a stack to images that were built for it, and decides which nodes get an image. Pure.
 import { driverOfRun } from '#model/drivers.ts';
 import type { Grant, Node, Service } from '#model/generated.ts';
-import { workloadOfService } from '#plan/access/grants.ts';
-import { reservedBy } from '#plan/access/reserved.ts';
+import { isGrantedAsItIs } from '#plan/access/grants.ts';
 import { allows, lacksDriver, refusalBy } from '#plan/cluster/placement/filters.ts';
 import { fullReference, isImageId } from '#plan/shared/image.ts';
 
@@ -45,8 +44,7 @@ export interface GrantedChange {
 export function grantsUnseenImage({ after, before: { grant, service: stored } }: GrantedChange, built: readonly string[]): boolean {
   const [id] = builtImagesOf([after.service]).values();
   if (id === undefined || built.includes(id) || after.grant.later_revisions) return false;
-  if (stored?.run?.image !== id || grant?.spec_sha256 === undefined) return true;
-  return grant.spec_sha256 !== workloadOfService(stored, reservedBy([grant])).spec;
+  return stored?.run?.image !== id || !isGrantedAsItIs(stored, grant);
 }
 
 /** Whether a node may run a service at some time, if it has the image: also if it is cordoned or full now. */

@@ -19,7 +19,7 @@ const web: Service & { run: Run } = {
   health: { type: 'http' },
   after: ['shop-setup'],
   after_started: ['shop-db'],
-  run: { ...kept, command: ['entry'], args: ['serve'], host_port: 8080, restart_policy: 'on-failure' },
+  run: { ...kept, command: ['entry'], args: ['serve'], host_port: 8080, restart_policy: 'on-failure', tty: true, stdin_open: true },
 };
 const jobOf = (request: Partial<OneOff>, service = web, image?: string): Service =>
   oneOffJob(service, { id: 'a1', command: [], ...request }, image);
@@ -31,6 +31,7 @@ test('the job is valid, has the image, variables and volumes of its service, and
     name: 'shop-web-run-a1',
     stack: 'shop',
     kind: 'job',
+    metadata: { 'photoncloud.run_of': 'shop-web' },
     protocol: 'tcp',
     ports: {},
     job: { retries: 0 },

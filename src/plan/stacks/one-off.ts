@@ -16,12 +16,22 @@ export interface OneOff {
   workdir?: string | undefined;
   /** Does not wait for the services that it depends on. */
   noDeps?: boolean | undefined;
+  /** Connects the container's input and output with the person. Absent: it has no input, and its output is in its logs. */
+  attach?: 'pipes' | 'terminal' | undefined;
+}
+
+/** In the metadata of the job: the name of its service. */
+const runOf = 'photoncloud.run_of';
+
+/** Whether it is the job of a `run`. It has a stack only for its names and volumes. */
+export function isOneOff({ kind, metadata }: Service): boolean {
+  return kind === 'job' && metadata?.[runOf] !== undefined;
 }
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
 const notInherited = [...serviceOnly, 'aliases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
-const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy'];
+const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy', 'tty', 'stdin_open', 'attached'];
 
 function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;
@@ -29,7 +39,7 @@ function without<T extends object>(record: T, fields: readonly string[]): Partia
 
 /** `image`: the digest that the service runs, if it is known; its tag may have moved since. */
 export function oneOffJob(service: Service & { run: Run }, request: OneOff, image: string | undefined): Service {
-  const { env, id, noDeps, user, workdir } = request;
+  const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
   const run = without(service.run, notInheritedOfRun);
   const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/-+$/, '');
@@ -37,6 +47,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
     ...inherited,
     name: `${start}-run-${id}`,
     kind: 'job',
+    metadata: { ...service.metadata, [runOf]: service.name },
     ports: {},
     protocol: 'tcp',
     job: { retries: 0 },
@@ -47,6 +58,8 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
       ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
       ...(user !== undefined && { user }),
       ...(workdir !== undefined && { working_dir: workdir }),
+      ...(attach && { attached: true }),
+      ...(attach === 'terminal' && { tty: true }),
     },
   };
 }

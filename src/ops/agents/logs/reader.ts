@@ -9,6 +9,7 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/records/read.ts';
+import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
@@ -29,7 +30,6 @@ export interface ReaderOptions {
 }
 
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
-const noInstances = 'there are no instances. To see the last run of a job: photoncloud-ctl job logs JOB';
 const againMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
 const mostSilentMs = 10_000;
@@ -55,7 +55,7 @@ export class LogReader {
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
     const found = (await Promise.all(subjects.map((subject) => this.#find(subject)))).flat();
-    if (found.length === 0) merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : noInstances}` });
+    if (found.length === 0) merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
     for (const one of found) this.#begin(one, query);
     // What a new instance has written before is new too.
     const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
@@ -85,7 +85,7 @@ export class LogReader {
     });
   }
 
-  /** Instances that are gone are only asked for if the subject names them. */
+  /** Instances that are gone are only asked for if the subject names them, or is a job that has ended. */
   async #find(subject: LogSubject): Promise<PlacedInstance[]> {
     const { agents, context, merger, mirror, previous } = this.#options;
     const { signal } = context;
@@ -95,7 +95,11 @@ export class LogReader {
     }
     const current = previous ? [] : this.#current(subject);
     if (subject.kind === 'job-run') return [...current, ...(await this.#tasksOf(subject.service, subject.run))];
-    if (current.length > 0 || (subject.kind === 'service' && !previous)) return current;
+    if (current.length > 0) return current;
+    if (subject.kind === 'service' && !previous) {
+      const runs = await listKind(context, 'job-run', [subject.name]);
+      return tasksOf(lastRun(runs.flatMap((one) => (entryOf(one)?.record as JobRun | undefined) ?? [])));
+    }
     const { gone, unanswered } = await findGone(context, agents, subject.name);
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
     if (gone.length > 0 || subject.kind === 'service' || signal.aborted) return gone;
@@ -104,15 +108,11 @@ export class LogReader {
     throw notFound(context, 'service', [subject.name], [...(await listKind(context, 'service')), ...known]);
   }
 
-  /** The last attempts of a run's tasks, also if they have ended. */
   async #tasksOf(service: string, run: string): Promise<PlacedInstance[]> {
     const { context } = this.#options;
     const found = await readOne(context, 'job-run', [service, run]);
     if (!found) throw notFound(context, 'job-run', [service, run], await listKind(context, 'job-run'));
-    const { tasks = [] } = (entryOf(found)?.record as JobRun | undefined) ?? {};
-    return tasks.flatMap(({ instance_id, node_id }) =>
-      instance_id === undefined || node_id === undefined ? [] : [{ service, instance_id, node_id }],
-    );
+    return tasksOf(entryOf(found)?.record as JobRun | undefined);
   }
 
   #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {
@@ -171,4 +171,12 @@ export class LogReader {
       await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
+}
+
+/** The last attempts of a run's tasks, also if they have ended. */
+function tasksOf(run: JobRun | undefined): PlacedInstance[] {
+  const { service = '', tasks = [] } = run ?? {};
+  return tasks.flatMap(({ instance_id, node_id }) =>
+    instance_id === undefined || node_id === undefined ? [] : [{ service, instance_id, node_id }],
+  );
 }

@@ -8,6 +8,7 @@ import { imagesOf, MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { convertBundle } from './convert.ts';
+import { deleteStack } from './delete.ts';
 import { deployStack } from './deploy.ts';
 
 const [own, planted] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
@@ -106,4 +107,11 @@ test('each service with the name of a built image runs its id, with its volumes;
     { run: { image: 'db' } },
   ]);
   assert.doesNotMatch(JSON.stringify(events), /--build/);
+});
+
+test('the deletion of a stack says that its next deployment needs --build', async () => {
+  const { context, deploy } = await clusterOf({ n1: {} });
+  await deploy('', { app: own });
+  const { events } = await collect(deleteStack(context, { stack: 'shop', force: true }));
+  assert.deepEqual(events.at(-1), { type: 'note', message: 'To deploy the stack again, add --build, for app' });
 });

@@ -677,3 +677,44 @@ test('replicas with a writable volume get a note: each machine has its own files
   const cases = ['scale: 2\nvolumes: [data:/data]', 'scale: 2\nvolumes: [data:/data:ro]', 'volumes: [data:/data]'];
   assert.deepEqual(cases.map(isNoted), [true, false, false]);
 });
+
+const joined = (services: string): ReturnType<typeof convert> =>
+  convert({ 'compose.yaml': `x-a: &a { image: a }\nservices:\n${services.replaceAll(/^/gm, '  ')}`, hosts: 'text' }, { stack: 's' });
+
+test('a joiner has no calls of its own, and gets the network files of its target; the target gets its constraints, and stops first', () => {
+  const { lines, services } = joined(`vpn: { <<: *a, container_name: tunnel, volumes: ["./hosts:/etc/hosts:ro"] }
+app: { <<: *a, network_mode: "container:tunnel", pid: "service:vpn", deploy: { placement: { constraints: [node.labels.a==b] } } }`);
+  const [vpn, app] = services;
+  assert.deepEqual(lines, []);
+  assert.deepEqual([app?.run?.join, app?.mesh_mode], [{ service: 's-vpn', network: true, pid: true }, 'none']);
+  assert.deepEqual(
+    [app?.run?.files?.[0]?.path, vpn?.placement, vpn?.update],
+    ['/etc/hosts', { constraints: ['a==b'] }, { order: 'stop-first' }],
+  );
+});
+
+test("a joiner of a service on the machine's network, or among its processes, is there too", () => {
+  const { services } = joined('a: { <<: *a, network_mode: host, pid: host }\nb: { <<: *a, network_mode: "service:a", pid: "service:a" }');
+  assert.deepEqual(services[1]?.run, services[0]?.run);
+});
+
+test('cycles of joins, missing targets and the keys that Docker refuses in a joined network are refused', () => {
+  const keys = [
+    'ports: ["80:80"]',
+    'expose: [80]',
+    'hostname: h',
+    'dns: 10.0.0.1',
+    'extra_hosts: { h: 10.0.0.1 }',
+    'links: [a]',
+    'networks: [default]',
+  ];
+  for (const key of keys)
+    assert.match(
+      joined(`a: *a\nb: { <<: *a, network_mode: "service:a", ${key} }`).lines.join(),
+      /is refused: as with Docker, it conflicts/,
+      key,
+    );
+  assert.deepEqual(joined('a: *a\nb: { <<: *a, network_mode: "service:a", ports: [], extra_hosts: [] }').lines, []);
+  assert.match(joined('a: { <<: *a, pid: "service:b" }\nb: { <<: *a, network_mode: "service:a" }').lines.join(), /a joins b joins a/);
+  assert.match(joined('a: { <<: *a, pid: "service:b" }').lines.join(), /service:b is no service of these files/);
+});

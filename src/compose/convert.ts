@@ -14,6 +14,7 @@ import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
+import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
@@ -70,7 +71,7 @@ export function convertCompose(input: ComposeInput): Conversion {
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const services = drafts.map((draft) => {
     const { scope } = draft;
-    const hasCallers = draft.record.kind !== 'job' && draft.record.run?.network !== 'none';
+    const hasCallers = draft.record.kind !== 'job' && draft.record.run?.network !== 'none' && !draft.record.run?.join?.network;
     const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
     if (hasCallers && input.stack === undefined && !isCalled(record))
       report('note', scope.at, scope.service, 'no port is known, so nothing can call it; add it as expose, or convert with --stack');
@@ -167,11 +168,13 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
     const record = join([networkFieldsOf(scope), ...pieces.map(([, piece]) => piece)]);
     return { scope, origins, record };
   });
-  return drafts.map((draft) => {
+  const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     return { ...draft, record: finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope) };
   });
+  const records = finished.map(({ record }) => record);
+  return finished.map((draft) => ({ ...draft, record: withJoined(draft.record, records) }));
 }
 
 /** `replicas`, `run.env`. */

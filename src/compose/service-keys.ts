@@ -8,6 +8,7 @@ import { cpus, deploy, gpus, memory, pids, replicas } from './deploy.ts';
 import { parseEnvFile } from './file/env-file.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { healthcheck } from './health.ts';
+import { networkMode, pid } from './joins.ts';
 import { dependsOn, links, restart } from './lifecycle.ts';
 import { configs, secrets, tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
@@ -77,20 +78,6 @@ const networks: Rule = (part, { project, report, service }) => {
       else if (others.length > 0) report('ignored', option, `the alias ${others.join(', ')}`, `calls must use ${name.record}`);
     }
   }
-  return {};
-};
-
-const networkMode: Rule = (part, { report }) => {
-  if (textOf(part) === 'host') return { run: { network: 'host' } };
-  if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
-  if (!['bridge', 'default'].includes(textOf(part)))
-    report('refused', part, 'network_mode', "containers can't share a network; leave it out, and call the other service by its name");
-  return {};
-};
-
-const pid: Rule = (part, { report }) => {
-  if (textOf(part) === 'host') return { run: { pid: 'host' } };
-  if (textOf(part) !== '') report('refused', part, 'pid', "an app sees its own processes, or with host the machine's");
   return {};
 };
 

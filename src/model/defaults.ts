@@ -132,14 +132,15 @@ export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[
 
 /**
  * How a new revision replaces the old one. Default order: stop-first if old and new can't run side by side (fixed host port, writable
- * local volume) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one instance unavailable.
+ * local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one instance unavailable.
  */
 export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const byDefault = hasData || claimedPortsOf(service).length > 0 || maxSurge === 0 ? 'stop-first' : 'start-first';
+  const isAlone = hasData || claimedPortsOf(service).length > 0 || service.run?.join?.network === true;
+  const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);
   return {
@@ -194,6 +195,7 @@ export type ContainerOptions = Pick<
   | 'init'
   | 'internal'
   | 'ipv6'
+  | 'join'
   | 'labels'
   | 'network'
   | 'pid'
@@ -212,7 +214,7 @@ export type ContainerOptions = Pick<
 /** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
-  const { network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
+  const { join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
   const sorted = <T>(list: readonly T[], key: (entry: T) => string): T[] => [...list].sort((a, b) => (key(a) < key(b) ? -1 : 1));
   const options = {
     ...Object.fromEntries(plainOptions.map((field) => [field, run[field]])),
@@ -233,6 +235,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     init,
     internal,
     ipv6,
+    join: join && { service: join.service, ...(join.network && { network: true }), ...(join.pid && { pid: true }) },
     labels,
     network,
     pid,
@@ -357,8 +360,17 @@ export function isGlobal({ mode, stopped }: Pick<t.Service, 'mode' | 'stopped'>)
 }
 
 /** The services that new instances wait for, until they are ready or until they have started. */
-export function dependenciesOf({ after = [], after_started: started = [] }: Pick<t.Service, 'after' | 'after_started'>): string[] {
-  return [...new Set([...after, ...started])];
+export function dependenciesOf({ after = [], after_started: started = [], run }: Dependent): string[] {
+  return [...new Set([...after, ...started, ...(run?.join ? [run.join.service] : [])])];
+}
+
+/** The fields that name the services that a service waits for. */
+export type Dependent = Pick<t.Service, 'after' | 'after_started' | 'run' | 'stack'>;
+
+/** The field that makes a service wait for this one. */
+export function dependencyFieldOf({ after, run }: Dependent, name = ''): 'after' | 'after_started' | 'run.join' {
+  if (after?.includes(name)) return 'after';
+  return run?.join?.service === name ? 'run.join' : 'after_started';
 }
 
 /** How many seconds a draining instance may keep its connections. */

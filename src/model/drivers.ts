@@ -46,6 +46,7 @@ export const driverFields = [
   'privileged',
   'network',
   'pid',
+  'join',
   ...plainOptions,
 ] as const satisfies readonly (keyof Run)[];
 

@@ -57,7 +57,7 @@ export type Sha256 = string;
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *
@@ -637,6 +637,21 @@ export interface Run {
    * `host`: the container sees the machine's processes. Needs a grant.
    */
   pid?: 'host';
+  /**
+   * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
+   */
+  join?: {
+    service: DnsLabel;
+    /**
+     * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
+     */
+    network?: boolean;
+    /**
+     * It sees the processes of that container, and through them its files.
+     */
+    pid?: boolean;
+    [k: string]: unknown;
+  };
   /**
    * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
    */

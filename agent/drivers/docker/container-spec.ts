@@ -253,6 +253,8 @@ export function containerBody(
       ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
       ...(ports.length > 0 ? { PortBindings: Object.fromEntries(ports) } : {}),
       ...(network ? { NetworkMode: network } : {}),
+      ...(container.join?.network && { NetworkMode: `container:${spec.joined}` }),
+      ...(container.join?.pid && { PidMode: `container:${spec.joined}` }),
       ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),

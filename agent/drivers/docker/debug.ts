@@ -106,7 +106,7 @@ export class DebugContainers {
     if (run) return run;
     // There, /proc/1/root is not the app's root directory.
     if (app.HostConfig.PidMode)
-      throw new PhotonError('unsupported', 'for an app with run.pid, cp needs EXEC, and sh and tar in its image', {
+      throw new PhotonError('unsupported', 'for an app with run.pid or run.join.pid, cp needs EXEC, and sh and tar in its image', {
         next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
       });
     return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);

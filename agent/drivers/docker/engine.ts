@@ -297,12 +297,20 @@ class DockerEngine implements ContainerEngine {
         // _query and _body keep the environment out of the URL, and so out of logs.
         const made = await client.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
         this.#ours.add(made.id);
-        const { address, labels } = spec;
-        this.#last.set(made.id, { id: made.id, labels, state: 'created', ...(address !== undefined && { address }) });
+        const { address, joined, labels } = spec;
+        this.#last.set(made.id, {
+          id: made.id,
+          labels,
+          state: 'created',
+          ...(address !== undefined && { address }),
+          ...(joined !== undefined && { joined }),
+        });
         return made.id;
       } catch (error) {
         const { resolvConf, ...rest } = spec;
-        if (resolvConf !== undefined && isSourceMissing(error, resolvConf)) return this.#create(rest, secretEnv);
+        // In a joined network, Docker would mount the file writable as soon as it exists.
+        if (resolvConf !== undefined && !spec.container?.join?.network && isSourceMissing(error, resolvConf))
+          return this.#create(rest, secretEnv);
         if (statusOf(error) !== 409) throw engineError(error, `create ${name}`);
         const existing = await this.#existing(name);
         if (existing) return existing;

@@ -13,6 +13,7 @@ import type { UnitSpec } from '#platform/ports.ts';
 import { resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
+import { joinedOf } from './observed-unit.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 
 interface Mount extends TargetMount {
@@ -47,7 +48,9 @@ export class MountTargets {
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
     const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !dockerFiles.includes(target));
     // Only root can read Docker's directories.
-    if (!hasOwn || process.getuid?.() !== 0) return start();
+    if (process.getuid?.() !== 0) return start();
+    await this.#noteJoined(found, volumes);
+    if (!hasOwn) return start();
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
       await this.#check(found, mounts);
@@ -120,10 +123,29 @@ export class MountTargets {
       .catch((error: unknown) => Promise.reject(engineError(error, 'list the containers of a volume')));
     const others = running.filter(({ Id }) => Id !== id);
     if (others.length === 0) return;
-    await mkdir(sharedDirectory, { recursive: true, mode: 0o700 });
-    const theirs = others.flatMap(({ Mounts: mounts }) => mounts.flatMap(({ Name: name }) => name || []));
-    for (const name of new Set([...volumes, ...theirs])) await writeFile(join(sharedDirectory, name), '');
+    await markShared([...volumes, ...others.flatMap(volumesOf)]);
   }
+
+  /** So can two containers with a common namespace. It waits for a start that has checked one of their volumes already. */
+  async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
+    const id = joinedOf(found);
+    if (id === undefined) return;
+    const target = await this.#docker
+      .getContainer(id)
+      .inspect()
+      .catch((error: unknown) => Promise.reject(engineError(error, 'inspect the container to join')));
+    const all = [...volumes, ...volumesOf(target)];
+    await this.#inTurn(all, () => markShared(all));
+  }
+}
+
+function volumesOf({ Mounts: mounts }: { Mounts: readonly { Name?: string | undefined }[] }): string[] {
+  return mounts.flatMap(({ Name: name }) => name || []);
+}
+
+async function markShared(volumes: readonly string[]): Promise<void> {
+  await mkdir(sharedDirectory, { recursive: true, mode: 0o700 });
+  for (const name of new Set(volumes)) await writeFile(join(sharedDirectory, name), '');
 }
 
 async function linkAt(path: string): Promise<string | undefined> {

@@ -18,6 +18,11 @@ export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | und
   return undefined;
 }
 
+/** The id of the container whose namespaces it joins. */
+export function joinedOf({ HostConfig: host }: Docker.ContainerInspectInfo): string | undefined {
+  return [host.NetworkMode, host.PidMode].find((mode) => mode?.startsWith('container:'))?.split(':')[1];
+}
+
 const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
 const defaultTimeoutMs = 30_000;
 const nanosPerMs = 1_000_000;
@@ -48,6 +53,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
   const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
   const resolvConf = found.HostConfig.Mounts?.find(({ Target }) => Target === resolvConfTarget)?.Source;
   const dns = (found.HostConfig.Dns ?? []) as string[];
+  const joined = joinedOf(found);
   const startedAt = Date.parse(found.State.StartedAt);
   const endedAt = Date.parse(found.State.FinishedAt);
   const health = state === 'running' ? healthOf(found) : undefined;
@@ -64,6 +70,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),
     ...(address === undefined ? {} : { address }),
     ...(found.HostConfig.NetworkMode === 'host' && { hasHostNetwork: true as const }),
+    ...(joined === undefined ? {} : { joined }),
     ...(resolvConf === undefined ? {} : { resolvConf }),
     ...(dns.length === 0 ? {} : { dns }),
     ...(imageVolumes?.length && { imageVolumes }),

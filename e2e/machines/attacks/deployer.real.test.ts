@@ -214,3 +214,45 @@ test('a deployer answers no call of a granted service to a name outside of the c
   await grant('mon-other');
   await waitFor('the granted alias', () => resolves('updates.example'));
 });
+
+function inStack(name: string, run: Manifest): Manifest {
+  const waits = { image: busyboxImage, command: ['/bin/sleep', '9999'], stop_timeout_s: 0 };
+  return { name, stack: 'pod', protocol: 'tcp', ports: {}, health: { type: 'none', interval_s: 1 }, run: { ...waits, ...run } };
+}
+
+const joining = (name: string, service: string): Manifest => ({
+  ...inStack(name, { join: { service, network: true, pid: true } }),
+  mesh_mode: 'none',
+});
+const inContainer = (service: string, line: string): Promise<Output> =>
+  cluster.first.run(`docker exec $(docker ps --quiet --filter label=photoncloud.service=${service}) sh -c ${quote(line)}`);
+
+test('a deployer joins no namespace of a granted service, and gets no file of the machine writable by a join', async () => {
+  const bundle = '/etc/ssl/certs/ca-certificates.crt';
+  await cluster.first.must(`mkdir -p /srv/vault /etc/ssl/certs; echo secret >/srv/vault/key; touch ${bundle}`);
+  const lender = inStack('pod-lender', { volumes: [{ source: bundle, target: '/etc/hosts', read_only: true }] });
+  await must(deployer.tryApply([inStack('pod-main', {}), joining('pod-spy', 'pod-main'), lender, joining('pod-writer', 'pod-lender')]));
+  await readyInstances(cluster, 'pod-spy', 1);
+  assert.match((await inContainer('pod-spy', 'echo >>/etc/resolv.conf')).stderr, /Read-only file system/);
+  await waitFor('the agent to refuse the join', async () =>
+    /its own \/etc\/hosts/.test((await deployer.ctl(['why', 'pod-writer'])).stdout),
+  );
+  assert.equal(await containersOf('pod-writer'), '');
+
+  const granted = inStack('pod-main', { volumes: [{ source: '/srv/vault', target: '/vault', read_only: true }] });
+  const refused = await cluster.admin.tryApply([granted], allow);
+  assert.match(refused.stderr, /service\/pod-spy uses namespaces:pod-main/);
+  await must(deployer.ctl(['delete', 'service', 'pod-spy', '--force']));
+  await must(cluster.admin.tryApply([granted], allow));
+  assert.equal(await attack(joining('pod-spy', 'pod-main')), 'grant');
+  await waitFor('the granted container', async () => (await inContainer('pod-main', 'cat /vault/key')).code === 0);
+  await waitFor('the previous joiner to end', async () => (await containersOf('pod-spy')) === '');
+
+  await must(cluster.admin.ctl(['grant', 'add', 'pod-spy', 'pod-main', allow]));
+  const readsKey = async (): Promise<boolean> => (await inContainer('pod-spy', 'cat /proc/1/root/vault/key')).stdout === 'secret\n';
+  await waitFor('the granted joiner to read the key', readsKey);
+  await readyInstances(cluster, 'pod-main', 1);
+  await cluster.first.must('docker kill $(docker ps --quiet --filter label=photoncloud.service=pod-main)');
+  await waitFor('the joiner to follow the restart', readsKey);
+  assert.equal(await attack(inStack('pod-main', { command: ['/bin/sleep', '1000'] })), 'spec');
+});

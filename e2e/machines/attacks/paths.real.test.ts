@@ -246,6 +246,15 @@ test('with an old runc, no mount goes into a volume while another container can 
   await refusal('later', shared);
 });
 
+test('with an old runc, no mount goes into a volume that a joiner may hold open', async () => {
+  const volumes = [{ source: 'held', target: '/app' }];
+  const inPod = (name: string, run: Manifest): Manifest => ({ ...scripted(name, 'echo runs; echo end', run), stack: 'pod' });
+  await deployer.apply([inPod('pod-main', { volumes }), inPod('pod-holder', { join: { service: 'pod-main', pid: true } })]);
+  await printed('pod-holder');
+  await deployer.apply([inPod('pod-main', { volumes, tmpfs: [{ path: '/app/inner' }] })]);
+  await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
+});
+
 test('doctor warns about an old runc', async () => {
   const { stdout } = await machine.run('photoncloud-ctl doctor machine');
   assert.match(stdout, /^WARN {2}runc +runc 1\.1\.5.*\n.*update runc/m);

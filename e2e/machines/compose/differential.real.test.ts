@@ -175,6 +175,25 @@ test('the same names and ports answer', async () => {
   assert.deepEqual(surprises(ofDocker, await observe(stack)), []);
 });
 
+test('a container in the namespaces of another service sees and answers the same, also after an update of that service', async () => {
+  const firstProcess = 'echo process 1=$(docker exec $id cat /proc/1/cmdline | xargs -0)';
+  const facts = await compare('joins', async (runner) => {
+    const found: Facts = new Map();
+    for (const version of [1, 2]) {
+      await inProject(runner, 'joins', runner.up('joins'), version);
+      for (const fact of await factsOf(runner, 'joins', report)) found.set(...fact);
+      for (const [name, value] of await factsOf(runner, 'joins', `${firstProcess}; ${calls}`)) found.set(`${name} in ${version}`, value);
+    }
+    return found;
+  });
+  assert.deepEqual(
+    ['caller: call vpn:8112 in 2', 'named-app: call caller:7001 in 2', 'watcher: process 1 in 2', 'named-app: hostname'].map((name) =>
+      facts.get(name),
+    ),
+    ['tcp 8112', 'tcp 7001', '/bin/sh /bin/probe 2', 'named'],
+  );
+});
+
 test('Docker gets the same requests for privileged, a raised nofile and GPUs', async () => {
   const fields = ['Privileged', 'Ulimits', 'DeviceRequests'].map(
     (name) => `${name}={{with .HostConfig.${name}}}{{json .}}{{end}}{{println}}`,

@@ -220,6 +220,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   api_unreachable: reachSigner,
   api_denied: "the controller's log shows why it does not sign for this node",
   restarting: ({ output }) => `read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
+  join_waits: (_, { service }) => `photoncloud-ctl why ${service}`,
+  join_lost: 'nothing: the agent starts it again, and it joins the next container',
   vanished: 'check what removes containers or processes on its node',
   pre_stop: 'nothing: the agent stops the app after the answer',
   pre_stop_failed: 'check pre_stop.path, and the log of the app',

@@ -42,6 +42,7 @@ export const instanceReasons = {
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no network on this node yet${because(problem)}`,
   ),
+  join_waits: row({ service: 'text', problem: 'text' }, ({ service, problem }) => `waits to join ${service}: ${problem}`),
   certificate_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
@@ -65,6 +66,7 @@ export const instanceReasons = {
   restarting: row({ after_s: 'number', problem: 'text?', ...crash }, ({ after_s, problem, output }) =>
     withOutput(`not ready for ${after_s} s${because(problem)}`, output),
   ),
+  join_lost: row({ service: 'text' }, ({ service }) => `the container of ${service} that it had joined has ended`),
   // Its end.
   /** `node`: all of a node is to be emptied. */
   draining: row({ node: 'text?' }, ({ node }) =>

@@ -7,8 +7,9 @@ export const placementReasons = {
    * because the operator placed the instance there; `task`: of a job.
    */
   no_node: row(
-    { nodes: 'number?', lacks: 'texts', node: 'text?', volume: 'text?', task: 'number?' },
-    ({ nodes = 0, lacks, node, volume }) => {
+    { nodes: 'number?', lacks: 'texts', node: 'text?', volume: 'text?', joins: 'text?', task: 'number?' },
+    ({ joins, nodes = 0, lacks, node, volume }) => {
+      if (joins !== undefined) return `it waits for node ${node}, where it joins ${joins}: ${lacks.join('; ')}`;
       if (node !== undefined)
         return `it waits for node ${node}, ${volume === undefined ? 'where it was placed by hand' : 'which has its data'}: ${lacks.join('; ')}`;
       return nodes === 0

@@ -2,7 +2,7 @@
 import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
-import { calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
+import { calledProtocolOf, containerOptionsOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
@@ -167,8 +167,28 @@ function checkDriver(run: Run, refuse: Refuse): void {
 /** The helper that waits for a process survives only these, and SIGKILL ends both anyway. */
 const processSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGKILL'];
 
+function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, refuse: Refuse): void {
+  if (!run.join) return;
+  const { network, pid, service } = run.join;
+  if (stack === undefined || !service.startsWith(`${stack}-`) || service === name)
+    refuse('$.run.join.service', service, 'stack', `must be another service of the same stack; found ${service}`);
+  if (!network && !pid) refuse('$.run.join', run.join, 'required', 'must have network: true, pid: true, or both');
+  if (network && (mode !== 'none' || Object.keys(ports).length > 0))
+    refuse(
+      '$.run.join.network',
+      true,
+      'network',
+      `leaves all calls to ${service}; set mesh_mode to none, and leave out ports and protocol`,
+    );
+  const ofNetwork = ['network', 'publish', 'hostname', 'dns', 'extra_hosts', 'ipv6', 'internal'] as const;
+  for (const field of [...(network ? ofNetwork : []), ...(pid ? (['pid'] as const) : [])])
+    if (field in containerOptionsOf(run) || (field === 'publish' && run.publish?.length))
+      refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);
+}
+
 function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
+  checkJoin(run, service, refuse);
   if (run.network === 'none' && (service.mesh_mode !== 'none' || Object.keys(service.ports).length > 0))
     refuse(
       '$.run.network',

@@ -7,6 +7,7 @@ import {
   calledProtocolOf,
   dataVolumes,
   dependenciesOf,
+  dependencyFieldOf,
   extraPortsOf,
   hasEveryPort,
   replicasOf,
@@ -261,17 +262,16 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
     if (way)
       throw new PhotonError(
         'invalid_record',
-        `$.${service.after?.includes(way[1] ?? '') ? 'after' : 'after_started'}: ${explain('dependency_cycle', { services: way }).message}`,
+        `$.${dependencyFieldOf(service, way[1])}: ${explain('dependency_cycle', { services: way }).message}`,
         {
           where: `${change.manifest.where}: ${change.manifest.name}`,
           expected: 'services that do not wait for each other',
           next: nextStep('dependency_cycle'),
         },
       );
-    for (const field of ['after', 'after_started'] as const) {
-      const missing = (service[field] ?? []).filter((one) => !known.has(one));
-      if (missing.length > 0) change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
-    }
+    const unknown = dependenciesOf(service).filter((one) => !known.has(one));
+    for (const [field, missing] of Map.groupBy(unknown, (one) => dependencyFieldOf(service, one)))
+      change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
     const uncalled = upstreams.map((one) => one.service).filter((one) => !known.has(one));
     if (uncalled.length > 0) change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
   }

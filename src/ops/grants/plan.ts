@@ -102,7 +102,7 @@ async function checkOthers(records: GrantRecords, own: readonly string[]): Promi
   if (others.length === 0) return;
   const uses = others.map(({ access, name }) => `service/${name} uses ${escapeInvisible(access.join(', '))}`);
   throw new PhotonError('invalid_argument', `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`, {
-    next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume or alias from them',
+    next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
   });
 }
 

@@ -17,14 +17,14 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
-      run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port run.image_volumes`,
+      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port run.image_volumes`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.files.owner run.restart_policy
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
-      run.publish.port run.publish.protocol run.attached
+      run.publish.port run.publish.protocol run.attached run.join.network run.join.pid
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target

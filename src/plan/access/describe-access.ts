@@ -83,6 +83,11 @@ function partsOf(access: string): [string, string] {
       return [`the cluster's volume ${value}`, 'an app with access to the machine trusts it, and so every app that has used it before'];
     case 'name':
       return [`the name ${value}`, 'answers the calls of an app with access to the machine, in place of a host outside of the cluster'];
+    case 'namespaces':
+      return [
+        `the network or the processes of ${value}`,
+        'all apps there act as that service, and may use the files and the access of the others',
+      ];
     case 'device':
       return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
     case 'gpu':

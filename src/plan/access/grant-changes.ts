@@ -17,7 +17,7 @@ import {
   workloadOfService,
 } from './grants.ts';
 import { accessBeyond, hostAccessOf } from './host-access.ts';
-import { clusterVolumesOf, isName, nameAccessOf, nothingReserved, type Reserved, reservedBy } from './reserved.ts';
+import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from './reserved.ts';
 
 /** The records of one service that show what it requests. */
 export interface Requested {
@@ -57,7 +57,7 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
       const own = [...hostAccessOf(run), ...nameAccessOf(service, reserved)];
       const grant = grants.find((one) => one.service === name);
       const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
-      return isLater ? [] : [{ service: name, access: [...own, ...clusterVolumesOf(run).map((one) => `data:${one}`)] }];
+      return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];
     });
     return reservedBy([...kept, ...next]);
   };
@@ -66,14 +66,14 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
 }
 
 /**
- * The grants as they count for an operator's change of these services. One for later revisions loses each volume that only the change
- * reserves: the operator allowed it when no app trusted that volume.
+ * The grants as they count for an operator's change of these services. One for later revisions loses the volumes and namespaces that only
+ * the change reserves: the operator allowed them when no app trusted them.
  */
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
-  const before = reservedBy(current).volumes;
-  const lost = reservedAfter(current, services, laterRevisions).volumes.flatMap((one) => (before.includes(one) ? [] : `data:${one}`));
-  return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter((one) => !lost.includes(one)) } : grant));
+  const [before, after] = [reservedBy(current), reservedAfter(current, services, laterRevisions)];
+  const isKept = (one: string): boolean => isReserved(one, before) || !isReserved(one, after);
+  return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter(isKept) } : grant));
 }
 
 /** A change of a service, or of its registered instances. */

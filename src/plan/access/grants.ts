@@ -8,13 +8,13 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
-import { clusterVolumesOf, nameAccessOf, type Reserved, reservedBy } from './reserved.ts';
+import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 
 /** What a grant must cover. */
 export interface Workload {
   /** Empty if it is confined. */
   access: string[];
-  /** The volumes in `access` that no grant reserves. */
+  /** The volumes and namespaces in `access` that no grant reserves. */
   unreserved?: string[];
   /** Digest of what executes; absent if it is confined, or registered. */
   spec?: string;
@@ -49,14 +49,14 @@ function workloadOf(
   return { access, ...(unreserved && { unreserved }), spec: sha256Hex(canonicalJson(executes)) };
 }
 
-/** A workload that needs a grant for anything needs it for all its volumes: the grant then reserves them. */
+/** A workload that needs a grant for anything needs it for all its volumes, and for its join: the grant then reserves them. */
 function accessOf(service: string, run: Run, reserved: Reserved, names: readonly string[] = []): Workload {
-  const [asked, volumes] = [[...hostAccessOf(run), ...names], clusterVolumesOf(run)];
+  const asked = [...hostAccessOf(run), ...names];
+  const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
   const own = asked.length > 0 ? asked : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
-  const free = volumes.filter((one) => !reserved.volumes.includes(one));
-  if (own.length === 0 && free.length === volumes.length) return { access: [] };
-  const spelled = (some: string[]): string[] => some.map((one) => `data:${one}`);
-  return { access: [...own, ...spelled(volumes)].sort(), ...(free.length > 0 && { unreserved: spelled(free) }) };
+  const free = shared.filter((one) => !isReserved(one, reserved));
+  if (own.length === 0 && free.length === shared.length) return { access: [] };
+  return { access: [...own, ...shared].sort(), ...(free.length > 0 && { unreserved: free }) };
 }
 
 /** What a grant for later revisions must list: it reserves nothing itself. */
@@ -89,7 +89,9 @@ export function workloadOfService(
 
 /** Whether an operator has seen what the service executes: a grant for later revisions does not show that. */
 export function isGrantedAsItIs(service: Service, grant: Grant | undefined): boolean {
-  return grant?.spec_sha256 !== undefined && grant.spec_sha256 === workloadOfService(service, reservedBy([grant])).spec;
+  // A confined workload has no digest, and a joiner needs its grant only because of another one.
+  const { spec } = workloadOfService(service, { ...nothingReserved, joined: [service.name] });
+  return grant?.spec_sha256 !== undefined && grant.spec_sha256 === spec;
 }
 
 /** An instance that an operator has registered, with the record of its node if that is known. */

@@ -1,4 +1,4 @@
-// What a grant reserves, because its service trusts it: the cluster's volumes that it mounts, and the outside names that it calls. Pure.
+// What a grant reserves, because its service trusts it: its volumes, the namespaces that it has or joins, and the names that it calls. Pure.
 // Guarantees: a volume is reserved also if it leads to a granted service only through other services. A grant for later revisions reserves
 // only for its previous ones: every deployer has its access already.
 import type { Grant, Run, Service } from '#model/generated.ts';
@@ -11,15 +11,17 @@ export interface Reserved {
   volumes: readonly string[];
   /** Services whose stack has no alias with a dot without a grant: it would answer their calls to a name outside of the cluster. */
   callers: readonly string[];
+  /** Services whose namespaces a granted service joins: they need a grant too. Only a granted service may join them, or `callers`. */
+  joined: readonly string[];
   /** The `name:` access of each service that has some. Callers keep its address, so it needs its grant also without the alias. */
   names: readonly (readonly [service: string, access: readonly string[]])[];
 }
 
-export const nothingReserved: Reserved = { volumes: [], callers: [], names: [] };
+export const nothingReserved: Reserved = { volumes: [], callers: [], joined: [], names: [] };
 
 /** Whether an access is to something that a grant reserves, and not to the machine itself. */
 export function isIndirect(access: string): boolean {
-  return ['data', 'name'].includes(parseAccess(access).kind);
+  return ['data', 'name', 'namespaces'].includes(parseAccess(access).kind);
 }
 
 type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>;
@@ -27,7 +29,7 @@ type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>
 /** What these grants reserve, also for the previous revisions that they cover. */
 export function reservedBy(grants: readonly Holder[]): Reserved {
   const open = new Set(grants.map(claimOf));
-  const [volumes, callers] = [new Set<string>(), new Set<string>()];
+  const [volumes, callers, joined] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const names: [string, string[]][] = [];
   // Two services can be in the same stack only if their names begin with the same word.
   const mayBeCalled = (service: string): boolean => [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
@@ -35,14 +37,21 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
     before = open.size;
     for (const claim of open) {
       const isTrusted = claim.volumes.some((one) => volumes.has(one)) || (claim.names.length > 0 && mayBeCalled(claim.service));
-      if (!claim.hasHostAccess && !isTrusted) continue;
+      const isJoined = claim.namespaces.some((one) => joined.has(one) || (one !== claim.service && callers.has(one)));
+      if (!claim.hasHostAccess && !isTrusted && !isJoined) continue;
       open.delete(claim);
       if (claim.names.length > 0) names.push([claim.service, claim.names]);
       callers.add(claim.service);
       for (const one of claim.volumes) volumes.add(one);
+      for (const one of claim.namespaces) if (one !== claim.service) joined.add(one);
     }
   }
-  return { volumes: [...volumes].sort(), callers: [...callers].sort(), names: names.sort(([a], [b]) => (a < b ? -1 : 1)) };
+  return {
+    volumes: [...volumes].sort(),
+    callers: [...callers].sort(),
+    joined: [...joined].sort(),
+    names: names.sort(([a], [b]) => (a < b ? -1 : 1)),
+  };
 }
 
 /** Whether an access is to an alias. */
@@ -55,7 +64,19 @@ function claimOf({ access, later_revisions: isLater, previous = [], service }: H
   const all = [...own, ...previous.flatMap((one) => one.access)];
   // An external volume that does not exist yet could be created by a confined service.
   const volumes = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'data' || kind === 'volume' ? [reservedName(value)] : []));
-  return { service, volumes, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
+  const namespaces = all.map(parseAccess).flatMap(({ kind, value }) => (kind === 'namespaces' ? [value] : []));
+  return { service, volumes, namespaces, names: own.filter(isName), hasHostAccess: !all.every(isIndirect) };
+}
+
+/** What a run spec shares with other services, and so trusts, as access. */
+export function sharedAccessOf(run: Run): string[] {
+  return [...clusterVolumesOf(run).map((one) => `data:${one}`), ...(run.join ? [`namespaces:${run.join.service}`] : [])];
+}
+
+/** Whether an access is to a reserved volume, or to reserved namespaces. */
+export function isReserved(access: string, { callers, joined, volumes }: Reserved): boolean {
+  const { kind, value } = parseAccess(access);
+  return kind === 'data' ? volumes.includes(value) : kind === 'namespaces' && (callers.includes(value) || joined.includes(value));
 }
 
 /** Only the agent knows which volumes an image declares, so a grant reserves all with their prefix. */

@@ -84,8 +84,8 @@ function serviceNames(context: PlanContext): string[] {
 }
 
 function planService(context: PlanContext, ingress: IngressPlan, name: string): void {
-  if (context.cache?.isServiceSettled(context.snapshot.tables, name) && !ingress.conflicts.has(name) && !context.unaddressed.has(name))
-    return;
+  const dependsOnOthers = ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
+  if (!dependsOnOthers && context.cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
   // The next plan does the rest, so that no two actions write the same instance.
@@ -117,7 +117,7 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
 function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
-  if (service.mode === 'global') return false;
+  if (service.mode === 'global' || context.joinedWith(name).length > 0) return false;
   // An instance that does not start may move after a while, or when another node changes.
   return ![...(context.snapshot.tables.instances.get(name)?.values() ?? [])].some(({ record }) => record.state === 'starting');
 }

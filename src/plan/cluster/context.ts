@@ -17,6 +17,8 @@ import type { PlanCache } from './plan-cache.ts';
 import { findUnaddressed } from './names/facts.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { type Reserved } from '#plan/access/reserved.ts';
+import type { Service } from '#model/generated.ts';
+import { joinGroupsOf } from './placement/join-groups.ts';
 import { reservedIn } from './services/reserved.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
@@ -30,6 +32,8 @@ export interface PlanContext {
   reserved: Reserved;
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
+  /** The other services that `run.join` connects with this one. */
+  joinedWith(service: string): readonly Service[];
   /** Results of the last plan that are still valid. */
   cache: PlanCache | undefined;
   actions: ClusterAction[];
@@ -47,6 +51,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
   const nodes = viewNodes(snapshot, invalid, timings);
   let fleet: Fleet | undefined;
   let sharedVolumes: SharedVolumes | undefined;
+  const groups = joinGroupsOf(snapshot.tables);
   const context: PlanContext = {
     snapshot,
     timings,
@@ -55,7 +60,8 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     unaddressed: findUnaddressed(snapshot),
     reserved: reservedIn(snapshot.tables),
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
-    sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes)),
+    sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
+    joinedWith: (service) => groups.get(service) ?? [],
     cache,
     actions: [],
     blocked: [],

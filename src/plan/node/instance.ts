@@ -1,7 +1,7 @@
 // Plans the next safe step of one instance. Pure.
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
-// (`stop_after_s`, `health.restart_after_s`). An unreachable engine causes no step. A leaving unit is drained before it is stopped. No
-// instance waits for another one.
+// (`stop_after_s`, `health.restart_after_s`, `run.join`). An unreachable engine causes no step. A leaving unit is drained before it is
+// stopped. Without `run.join`, no instance waits for another one.
 import {
   areNamesUnproven,
   confinementGate,
@@ -20,7 +20,7 @@ import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { hostnameOf } from '#model/unit-names.ts';
-import { dnsOf, isResolvConfLost, isResolvConfPending } from './containers/resolv-conf.ts';
+import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from './containers/resolv-conf.ts';
 import { checkOf } from './health/container-check.ts';
 import { hookStep } from './health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './job.ts';
@@ -173,6 +173,8 @@ function stepsTowardsRunning(at: Position): Steps {
   ) {
     return stepsTowardsGone(at, `its revision is ${unit.labels.revision}; the desired revision is ${revision}`);
   }
+  if (unit.state !== 'running' && unit.joined !== work.joining?.target?.id)
+    return snapshot.trustLevel === 'trusted' ? stepsTowardsGone(at, 'the container that it joins was replaced') : blocked(frozen(snapshot));
   if (unit.state !== 'running' && isBroken(at)) return stepsTowardsGone(at, 'it is damaged and cannot start again');
   switch (unit.state) {
     case 'running': {
@@ -266,7 +268,7 @@ function stepsTowardsUnit(at: Position): Steps {
     return { ...waits, actions };
   }
   // Its service keeps a bridge, so that no rule takes it for an app on the machine's network.
-  const spec = unitSpecOf(snapshot, work, run.network === 'none' ? undefined : network);
+  const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
   actions.push({ ...about(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
   const gate = startGate(at);
   // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by then.
@@ -346,7 +348,7 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
-function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstance, network: UnitNetwork | undefined): UnitSpec {
+function unitSpecOf(snapshot: NodeSnapshot, { assignment, joining, memory }: LocalInstance, network: UnitNetwork | undefined): UnitSpec {
   const run = runHere(snapshot, assignment);
   const { app, resources, service, instance_id } = assignment;
   const image = assignment.image_digest ?? run.image;
@@ -388,6 +390,8 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
     ...(extra.length > 0 && { publishExtra: extra }),
     ...(run.publish && { publications: run.publish }),
     ...(network && { network: network.name }),
+    ...(joining?.target && { joined: joining.target.id }),
+    ...joinedResolvConfOf(run, joining?.target),
     ...(isOnHost && { cgroup: cgroupNameOf(table, service) }),
     ...(network && memory.address !== undefined && { address: memory.address }),
     // The sidecar answers only services that it knows.
@@ -404,9 +408,12 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, memory }: LocalInstanc
       readOnlyRoot: run.sandbox.read_only_root,
       ...(run.sandbox.unconfined && { unconfined: run.sandbox.unconfined }),
     },
-    // On the machine's network, a container has the machine's name.
+    // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
     ...(isContainer && {
-      container: { ...(!isOnHost && { hostname: hostnameOf(service, assignment.slot ?? 0) }), ...containerOptionsOf(run) },
+      container: {
+        ...(!isOnHost && !run.join?.network && { hostname: hostnameOf(service, assignment.slot ?? 0) }),
+        ...containerOptionsOf(run),
+      },
     }),
   };
 }

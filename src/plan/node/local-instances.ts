@@ -7,6 +7,7 @@ import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.
 import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
+import { type Joining, withJoins } from './containers/joins.ts';
 import { type Outage, outageOf } from './outage.ts';
 import { ownPortOf } from './service-addresses.ts';
 import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
@@ -28,6 +29,8 @@ export interface LocalInstance {
   outage: Outage;
   /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
   refusal?: Reason;
+  /** Only with `run.join`, while its engine answers. */
+  joining?: Joining;
 }
 
 /** halting, halted: the agent stops it, or has stopped it, until the store is reachable again. */
@@ -121,7 +124,12 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
       add(orphanAssignment(unit, driver, snapshot.nodeId), 'leaving', stray ? `${name}@${driver}` : name);
     }
   }
-  return [...work.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const sorted = [...work.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return withJoins(
+    sorted,
+    snapshot.nowMs,
+    ({ assignment }) => workloadOfAssignment(assignment, reservedBy(snapshot.grants)).access.length > 0,
+  );
 }
 
 /** Whether the controller stops it, or its assignment is gone. */

@@ -57,6 +57,8 @@ export interface Unit {
   address?: string;
   /** Set if the container is on the machine's network. */
   hasHostNetwork?: true;
+  /** The id of the container whose namespaces it joins. */
+  joined?: string;
   /** The file that the container has as /etc/resolv.conf; absent if the engine writes one. */
   resolvConf?: string;
   /** The container's DNS servers, if the agent chose them when it created the container. */
@@ -125,6 +127,8 @@ export interface UnitSpec {
   publications?: Publication[];
   /** Name of the service's network; only with `hasOwnNetwork`. */
   network?: string;
+  /** The id of the container that `container.join` means. */
+  joined?: string;
   /** The cgroup by which the packet filter knows a confined process, or a container on the machine's network. */
   cgroup?: string;
   /** Fixed address on that network; the engine chooses one if it is absent. */

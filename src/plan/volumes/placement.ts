@@ -47,9 +47,21 @@ function readsOwnData(volumes: ClusterTables['volumes'], { run, service, slot }:
   return shareableVolumes(run).some((source) => record.sources.includes(source) && !settled.includes(source));
 }
 
-/** The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it. */
+/**
+ * The volumes whose data binds an instance to its node, as `service/slot`, its own first: also those that other services share with it, and
+ * those of the instances there that it joins, or that join it.
+ */
 export function tiesOf(context: PlanContext, assignment: Assignment | undefined): string[] {
-  if (!assignment || assignment.job || assignment.slot === undefined) return [];
+  if (!assignment) return [];
+  const joined = context
+    .joinedWith(assignment.service)
+    .flatMap(({ name }) => [...(context.snapshot.tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record))
+    .filter(({ node_id: node }) => node === assignment.node_id);
+  return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((one) => ownTiesOf(context, one)).sort()])];
+}
+
+function ownTiesOf(context: PlanContext, assignment: Assignment): string[] {
+  if (assignment.job || assignment.slot === undefined) return [];
   const { node_id: node, run, service, slot } = assignment;
   if (!run?.volumes?.length && !mayWrite(run)) return [];
   const { tables } = context.snapshot;
@@ -95,7 +107,7 @@ export function sharedHomeOf(context: PlanContext, subject: Subject, previous?: 
 }
 
 /** Why no node can be chosen for the data; undefined if one can. */
-export function whyNoNodeForData(home: SharedHome | undefined): Explained | undefined {
+export function whyNoNodeForData(home: SharedHome | { node: string } | undefined): Explained | undefined {
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
   if (home && 'unrecorded' in home) return home.unrecorded;
   if (!home || !('unreadable' in home)) return undefined;

@@ -61,9 +61,12 @@ interface User {
 export class SharedVolumes {
   readonly #tables: ClusterTables;
   readonly #nodes: NodeViews;
+  readonly #joined: ReadonlyMap<string, readonly Service[]>;
   readonly #volumes = new Map<string, SharedVolume>();
 
-  constructor(tables: ClusterTables, nodes: NodeViews) {
+  /** `joined`: as `joinGroupsOf` returns it. */
+  constructor(tables: ClusterTables, nodes: NodeViews, joined: ReadonlyMap<string, readonly Service[]>) {
+    this.#joined = joined;
     this.#tables = tables;
     this.#nodes = nodes;
     for (const { record } of tables.services.values()) this.#addUser(record);
@@ -86,6 +89,9 @@ export class SharedVolumes {
     const place = { service, slot, node };
     if (!job && !isRecorded) for (const { source } of dataVolumes(run)) this.#of(source).data.push(place);
     this.#addMounts(run, place);
+    // Its joiners start later, and only on this node: services that share their volumes must not start elsewhere before.
+    for (const other of this.#joined.get(service) ?? [])
+      if (other.run?.join && !this.#tables.assignments.get(other.name)?.size) this.#addMounts(other.run, { ...place, service: other.name });
   }
 
   /** Where an instance without data of its own must run. `previous`: it keeps using the same volumes on that node. */

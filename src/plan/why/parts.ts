@@ -1,6 +1,6 @@
 // Shared parts of explanations: their types, and common look-ups.
 import type { Entry, InvalidRecord } from '#model/entry.ts';
-import { dependenciesOf, serviceKindOf } from '#model/defaults.ts';
+import { dependenciesOf, dependencyFieldOf, serviceKindOf } from '#model/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -179,7 +179,7 @@ export function whenDependenciesAre({ context, tables }: Why, service: Service):
 /** What to do about dependencies that are not ready; undefined if all are. */
 export function dependencyAdvice({ context, tables }: Why, service: Service): string | undefined {
   const waits = awaited(context, service);
-  const fieldOf = (name = ''): string => (service.after?.includes(name) ? '`after`' : '`after_started`');
+  const fieldOf = (name = ''): string => `\`${dependencyFieldOf(service, name)}\``;
   const unknown = waits.filter((name) => !tables.services.has(name) && !context.invalid.services.has(name));
   if (unknown.length > 0)
     return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;

@@ -5,6 +5,7 @@ import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
+import { joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { editCommand, releaseVolumeCommand } from '#model/reasons/commands.ts';
 import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
@@ -61,8 +62,9 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
   const bound = boundIn(why, service.name, slot);
   if (bound) return { node: bound.node_id, leave: `${without}: ${releaseOf(why, bound)}` };
   const subject = { service: service.name, slot, run: service.run };
-  const home = dataHomeOf(why.context, subject);
+  const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
   if (!home || !('node' in home) || home.isOptional) return undefined;
+  if ('joins' in home) return { node: home.node, leave: `move ${home.joins} to another node: ${editCommand('service', home.joins)}` };
   const { node, volume } = home;
   const shared = why.context.sharedVolumes().dataAt(subject, node);
   // Other services still use the data there.

@@ -10,7 +10,7 @@ import { delaysStarts } from '#plan/cluster/nodes/node-health.ts';
 import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { type Placement, Placer } from '#plan/cluster/placement/placer.ts';
-import type { SharedHome } from '#plan/volumes/shared.ts';
+import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import {
   type InstanceSpec,
@@ -69,7 +69,8 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     waitFor(step, task, `instance ${previous} of the deleted run with the same id has not ended yet`);
     return false;
   }
-  const home = sharedHomeOf(context, { service: service.name, slot: task.index, run: from.spec.run });
+  const subject = { service: service.name, slot: task.index, run: from.spec.run };
+  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
   const homeless = whyNoNodeForData(home);
   const placed = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
   if (!placed.ok) {
@@ -107,12 +108,12 @@ function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | un
   return views.find(({ record }) => record.job?.run_id === run.run_id && record.job.index === index)?.record.instance_id;
 }
 
-/** `home`: where the data is that the task shares with a service. */
+/** `home`: where the data is that the task shares with a service, or the container that it joins. */
 function place(
   { context, placers, service }: JobPass,
   { index }: Task,
   { revision, spec }: InstanceSpec,
-  home: SharedHome | undefined,
+  home: Home | undefined,
 ): Placement {
   const request = requestOf(service, spec, { slot: index });
   const placer = placers.get(revision) ?? new Placer(context.fleet(), request);

@@ -1,7 +1,7 @@
-// `after` and `after_started`: the services that must be ready, or have started, before an instance of a service starts.
+// `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
-import { dependenciesOf, desiredOf } from '#model/defaults.ts';
-import type { JobRun, Service } from '#model/generated.ts';
+import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/defaults.ts';
+import type { JobRun } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
@@ -10,11 +10,10 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { ReportedCondition } from '#plan/cluster/status.ts';
 
 /** The services that new instances wait for, and why; undefined if an instance may start. */
-export function dependencyWait(
-  context: PlanContext,
-  service: Pick<Service, 'after' | 'after_started'>,
-): Explained<'waiting_for_dependency'> | undefined {
+export function dependencyWait(context: PlanContext, service: Dependent): Explained<'waiting_for_dependency'> | undefined {
   const waits = dependenciesOf(service).flatMap((name) => {
+    const target = name === service.run?.join?.service ? context.snapshot.tables.services.get(name)?.record : undefined;
+    if (target && target.stack !== service.stack) return [{ name, problem: `${name}: it belongs to another stack, so it can't be joined` }];
     const problem = waitFor(context, name, service.after?.includes(name) ? 'ready' : 'started');
     return problem === undefined ? [] : [{ name, problem }];
   });
@@ -112,14 +111,13 @@ export function cycleConditions(context: PlanContext, name: string): ReportedCon
   if (!found) {
     const after = new Map<string, readonly string[]>();
     for (const [service, { record }] of context.snapshot.tables.services)
-      if (record.after ?? record.after_started) after.set(service, dependenciesOf(record));
+      if (record.after ?? record.after_started ?? record.run?.join) after.set(service, dependenciesOf(record));
     found = suspects(after);
     suspectsOf.set(context, found);
   }
   const all = found;
   const way = all.has(name) ? cycleOf(name, (one) => all.get(one) ?? []) : undefined;
   if (!way) return [];
-  const isInAfter = context.snapshot.tables.services.get(name)?.record.after?.includes(way[1] ?? '');
-  const path = isInAfter ? '$.after' : '$.after_started';
+  const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, way[1])}`;
   return [{ type: 'dependency_cycle', ...explain('dependency_cycle', { services: way }), key: context.key('service', name), path }];
 }

@@ -83,7 +83,10 @@ function writerWait(context: PlanContext, sources: readonly string[]): Explained
   if (reserved.length === 0) return undefined;
   for (const assignments of context.snapshot.tables.assignments.values())
     for (const { record } of assignments.values()) {
-      const volume = clusterVolumesOf(record.run ?? {}).find((one) => reserved.includes(one));
+      // Among the processes of another container, it has the files of that one too.
+      const joined = record.run?.join?.pid ? context.snapshot.tables.assignments.get(record.run.join.service) : undefined;
+      const runs = [record, ...[...(joined?.values() ?? [])].map((one) => one.record)].map(({ run = {} }) => run);
+      const volume = runs.flatMap(clusterVolumesOf).find((one) => reserved.includes(one));
       if (volume !== undefined && context.nodes.get(record.node_id).health === 'alive' && isUngranted(context, record))
         return explain('ungranted_writer', { instance: record.instance_id, volume });
     }

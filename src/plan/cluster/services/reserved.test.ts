@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service, ServiceAddress } from '#model/generated.ts';
+import type { Run, Service, ServiceAddress } from '#model/generated.ts';
 import { volumeAt } from '#model/slot-volumes.ts';
 import { workloadOfService } from '#plan/access/grants.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
@@ -95,6 +95,7 @@ test('a grant reserves external volumes, those of previous revisions, and those 
   assert.deepEqual(reservedBy(grants), {
     volumes: ['between', 'external', 'far', 'old', 'own'],
     callers: ['far', 'near', 'root'],
+    joined: [],
     names: [],
   });
 });
@@ -165,7 +166,12 @@ test('a granted service starts only when the last confined instance on its volum
 
 test('grants for aliases reserve nothing once no service of their stack has access to a machine', () => {
   const named = ['mon-a', 'mon-b'].map((service) => ({ service, access: [`data:${service}`, 'name:a.example'] }));
-  assert.deepEqual(reservedBy([...named, { service: 'shop-a', access: ['pid'] }]), { volumes: [], callers: ['shop-a'], names: [] });
+  assert.deepEqual(reservedBy([...named, { service: 'shop-a', access: ['pid'] }]), {
+    volumes: [],
+    callers: ['shop-a'],
+    joined: [],
+    names: [],
+  });
 });
 
 test('a rollout does not return to a confined revision on a reserved volume, and says how an operator does', () => {
@@ -180,4 +186,30 @@ test('a rollout does not return to a confined revision on a reserved volume, and
     cluster.status('mon-agent')?.blocked.flatMap(({ details }) => details?.['lacks'] ?? []),
     ['revision'],
   );
+});
+
+const inPod = (name: string, run: Run = {}): Service => serviceOf(name, { stack: 'pod', run: { ...granted.run, volumes: [], ...run } });
+const join = { service: 'pod-main', pid: true };
+
+test('a joiner stops when its target gets a grant, and runs again if both have one for the join', () => {
+  const [main, spy] = [inPod('pod-main', { privileged: true }), inPod('pod-spy', { join })];
+  const cluster = clusterOf(inPod('pod-main'), spy);
+  assert.deepEqual(stateOf(cluster, 'pod-spy'), [1]);
+  grant(cluster, main);
+  assert.deepEqual(stateOf(cluster, 'pod-spy'), [0, ['namespaces:pod-main']]);
+  for (const service of [spy, main]) grant(cluster, service);
+  assert.deepEqual([stateOf(cluster, 'pod-main'), stateOf(cluster, 'pod-spy')], [[1], [1]]);
+  assert.deepEqual(stateOf(put(cluster, inPod('pod-far', { join: { ...join, service: 'pod-spy' } })), 'pod-far'), [
+    0,
+    ['namespaces:pod-spy'],
+  ]);
+});
+
+test('the target of a granted joiner needs a grant, also if it has one for later revisions', () => {
+  for (const access of [[], ['pid']]) {
+    const cluster = clusterOf(inPod('pod-main'));
+    if (access.length > 0) cluster.grant('pod-main', ...access);
+    grant(cluster, inPod('pod-debug', { join, privileged: true }));
+    assert.deepEqual(stateOf(cluster, 'pod-main'), [0, ['namespaces:pod-main']]);
+  }
 });

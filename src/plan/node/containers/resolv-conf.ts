@@ -2,6 +2,7 @@
 // Guarantees: containers ask the sidecar themselves, because Docker's own DNS server ends with dockerd. All containers of an agent mount the
 // same file, so running ones follow a change of `service_range`. If names stop working, the file leads to Docker's server.
 import type { Assignment, Run } from '#model/generated.ts';
+import { networkFilesOf } from '#model/joins.ts';
 import { knownUnits, networkDriverOf } from '#plan/node/engines.ts';
 import type { Steps } from '#plan/node/local-instances.ts';
 import { mayHaveNames } from '#plan/node/packet-filter/packet-filter.ts';
@@ -77,6 +78,11 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   };
 }
 
+/** Otherwise Docker would give a container that joins a network the file of all containers, and writable. */
+export function joinedResolvConfOf(run: Run, { resolvConf }: Pick<Unit, 'resolvConf'> = {}): Pick<UnitSpec, 'resolvConf'> {
+  return run.join?.network && resolvConf !== undefined && !hasOwn(run) ? { resolvConf } : {};
+}
+
 /** Whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
 export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
   return packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwn(run ?? {});
@@ -103,12 +109,6 @@ function hasSettings({ dns = [], dns_options: options = [], dns_search: search =
 }
 
 /** Whether the service mounts its own /etc/resolv.conf. */
-function hasOwn({ files = [], secret_files = [], volumes = [] }: Run): boolean {
-  const partsOf = (path: string): string =>
-    path
-      .split('/')
-      .filter((part) => part !== '' && part !== '.')
-      .join('/');
-  const targets = [...[...secret_files, ...volumes].map(({ target }) => target), ...files.map(({ path }) => path)];
-  return targets.some((target) => partsOf(target) === 'etc/resolv.conf');
+function hasOwn(run: Run): boolean {
+  return networkFilesOf(run).includes('/etc/resolv.conf');
 }

@@ -8,11 +8,13 @@ import { runKey } from './health.ts';
 /** What the agent remembers of the app's end after this snapshot. `isRestarting`: the agent has stopped it, to start it again. */
 export function endAfter(
   { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
-  { assignment, memory, name, outage, unit: observed }: LocalInstance,
+  { assignment, joining, memory, name, outage, unit: observed }: LocalInstance,
   isRestarting: boolean,
 ): Pick<InstanceMemory, 'endedWith' | 'watch'> {
   const { restart_policy: policy = 'always' } = assignment.run ?? {};
   if (policy === 'always') return {};
+  // It has ended with the container that it joined, or has done its work only in that one.
+  if (joining?.isLost) return { watch: 'on' };
   const before = memory.endedWith ?? ended?.[name];
   const kept = before === undefined ? {} : { endedWith: before };
   if (!observed.known) return kept;

@@ -1,4 +1,4 @@
-// Restarts instances that are not ready for too long (`health.restart_after_s`). Pure.
+// Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost. Pure.
 // Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never was. Stopped or
 // leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
@@ -6,6 +6,7 @@ import type { ProbeState, Restart } from '#plan/node/snapshot.ts';
 import { healthOf } from '#model/defaults.ts';
 import { driverOf } from '#model/drivers.ts';
 import { reasonOf } from '#model/reasons.ts';
+import { whyRejoin } from '#plan/node/containers/joins.ts';
 import { runKey } from './health.ts';
 
 /** When to restart the instance if it is still not ready, monotonic ms; undefined: no restart is due. */
@@ -24,7 +25,7 @@ function unreadyFromMs(probe: ProbeState, startPeriodS: number): number {
 
 /** The restart that is due now, or that has begun for this run of the unit and is not complete. */
 export function restartAfter(
-  work: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
+  work: Pick<LocalInstance, 'assignment' | 'joining' | 'unit' | 'memory'>,
   nowMs: number,
   busy: boolean,
 ): Restart | undefined {
@@ -33,6 +34,8 @@ export function restartAfter(
   const { restarting } = memory;
   if (!unit) return observed.known ? undefined : restarting;
   const begun = restarting?.unit === runKey(unit) ? restarting : undefined;
+  const lost = unit.state === 'running' ? whyRejoin(work) : undefined;
+  if (lost) return begun ?? { unit: runKey(unit), reason: lost };
   const dueMs = livenessDueMs(work);
   if (dueMs !== undefined && dueMs <= nowMs) {
     const details = { after_s: assignment.health.restart_after_s ?? 0, problem: memory.probe?.reason };

@@ -8,6 +8,7 @@ import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { delaysStarts, isInDoubt } from '#plan/cluster/nodes/node-health.ts';
 import { allows, lacksDriver, lacksImage, refusalBy } from '#plan/cluster/placement/filters.ts';
+import { whyApart } from '#plan/cluster/placement/joins.ts';
 import { portPairsOf } from '#plan/cluster/placement/ports.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
@@ -114,6 +115,9 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   // An instance that was written by hand may run on any node.
   if (view.record.pinned !== true && !allows(managed.service.placement ?? {}, node))
     return leaves(managed, view, 'misplaced', `the placement of its service excludes node ${id}`);
+  const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
+  const apart = whyApart(managed.context, subject, id);
+  if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
   if (isStuck(managed, view, node)) return leaves(managed, view, 'misplaced', `node ${id} can't start instances`);
   return view.node.intent === 'draining' ? leaves(managed, view, 'misplaced', `node ${id} is draining`) : current;
 }

@@ -10,7 +10,7 @@ import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-u
 import { Placer } from '#plan/cluster/placement/placer.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
-import type { SharedHome } from '#plan/volumes/shared.ts';
+import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
 import type { Budget } from './budget.ts';
@@ -79,15 +79,16 @@ export function waitsForDependency({ blocked, managed }: Pass, slot: number): bo
   return dependency !== undefined;
 }
 
-/** Where the instance must run because of its volumes. */
-function homeFor({ context, decision, parts, service, slotNodes }: ManagedService, slot: number): SharedHome | undefined {
+/** Where the instance must run because of its volumes, or of `run.join`. */
+function homeFor({ context, decision, parts, service, slotNodes }: ManagedService, slot: number): Home | undefined {
   // Each instance of a global service uses the volumes of its own node.
   if (slotNodes) return undefined;
   const { run } = decision.target.spec;
   const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node));
   // An instance without an assignment is assumed to use the same volumes.
   const place = previous && { node: previous.node.id, run: previous.assignment?.record.run ?? run };
-  return dataHomeOf(context, { service: service.name, slot, run }, place);
+  const subject = { service: service.name, slot, run };
+  return joinedHomeOf(context, subject, dataHomeOf(context, subject, place));
 }
 
 /** Whether no node has all data that the next instance of a slot needs, or the one that has it has no room. */
@@ -113,7 +114,7 @@ export function waitsForImage(pass: Pass, slot: number): boolean {
 }
 
 /** Whether the record of the revision is unreadable, or the node with the data is unknown. */
-function lacksRecord({ blocked, managed }: Pass, slot: number, home: SharedHome | undefined): boolean {
+function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | undefined): boolean {
   const { context, decision, service } = managed;
   const homeless = whyNoNodeForData(home);
   if (homeless) blocked.push({ slot, ...homeless });
@@ -174,7 +175,7 @@ interface Place {
 }
 
 /** Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports of that one. */
-function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: SharedHome | undefined): Place | undefined {
+function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: Home | undefined): Place | undefined {
   const { context, decision, service } = pass.managed;
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
   return withoutAssignments(context.fleet(), assignments, () => {
@@ -186,15 +187,16 @@ function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: S
   });
 }
 
-/** The only possible node of an instance, and the volume that binds the slot to it. */
+/** The only possible node of an instance, and the volume or the joined service that binds the slot to it. */
 interface Tie {
   node: string;
   volume?: string;
+  joins?: string;
 }
 
-function tieOf(home: SharedHome | undefined, pinned: InstanceView | undefined): Tie | undefined {
+function tieOf(home: Home | undefined, pinned: InstanceView | undefined): Tie | undefined {
   if (pinned) return { node: pinned.node.id };
-  return home && 'node' in home && !home.isOptional ? { node: home.node, volume: home.volume } : undefined;
+  return home && 'node' in home && !home.isOptional ? home : undefined;
 }
 
 function placeNear(managed: ManagedService, slot: number, node: string): NodeUse | undefined {
@@ -283,7 +285,7 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
     ...(pinned && { pinned: true }),
   };
   const assignment = managedAssignment(use, target, instance);
-  if (assignment.run?.volumes?.length) context.sharedVolumes().add(assignment);
+  if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
   const key = context.key('instance', service.name, instance.instance_id);
   const assignmentKey = context.key('assignment', use.view.id, service.name, instance.instance_id);
   planAction(context, 'instance_create', key, `${reason}; placed on ${use.view.id}`, [

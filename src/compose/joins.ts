@@ -1,0 +1,109 @@
+// `network_mode` and `pid`, which may name the machine or another service of the file.
+import type { Run, Service } from '#model/generated.ts';
+import { isNetworkFile, networkFilesOf } from '#model/joins.ts';
+import { normalizePath } from '#model/path.ts';
+import { cycleOf } from '#plan/cluster/services/dependencies.ts';
+import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
+import type { Piece, Project, Rule, Scope } from './scope.ts';
+
+type Key = 'network_mode' | 'pid';
+
+/** Docker refuses them in a container that joins the network of another. */
+const ofOwnNetwork = ['dns', 'expose', 'extra_hosts', 'hostname', 'links', 'mac_address', 'networks', 'ports'];
+
+const servicesOf = ({ model }: Project): Fields => fieldsOf(fieldsOf(model).get('services'));
+
+/** The service that a key names, as `service:NAME` or by its `container_name`. */
+function targetOf(keys: Fields, key: Key, project: Project): string | undefined {
+  const [, kind, name] = /^(service|container):(.+)$/.exec(textOf(keys.get(key))) ?? [];
+  const isIt = ([service, part]: [string, Part]): boolean =>
+    name === (kind === 'service' ? service : textOf(fieldsOf(part).get('container_name')));
+  return [...servicesOf(project)].find(isIt)?.[0];
+}
+
+/** The keys of a service, and of those that it joins through this key, directly or through others. */
+function wayOf({ keys, project }: Scope, key: Key): Fields[] {
+  const way = new Set([keys]);
+  for (const one of way) {
+    const target = servicesOf(project).get(targetOf(one, key, project) ?? '');
+    if (target && way.size <= servicesOf(project).size) way.add(fieldsOf(target));
+  }
+  return [...way];
+}
+
+function joining(part: Part, key: Key, scope: Scope): Piece {
+  const { keys, project, report, service } = scope;
+  const refuse = (why: string): Piece => {
+    report('refused', part, key, why);
+    return {};
+  };
+  const target = targetOf(keys, key, project);
+  const record = project.names.get(target ?? '')?.record;
+  if (target === undefined || record === undefined)
+    return refuse(`${textOf(part)} is no service of these files, or its profile is not enabled; write host or service:NAME`);
+  if (project.stack === undefined) return refuse('only the services of a stack can join each other; add --stack');
+  if (project.jobs.has(target)) return refuse(`${target} is a job, whose container ends; name a service that keeps running`);
+  const targetsOf = (name: string): string[] =>
+    (['network_mode', 'pid'] as const).flatMap((one) => targetOf(fieldsOf(servicesOf(project).get(name)), one, project) ?? []);
+  const cycle = cycleOf(service, targetsOf);
+  if (cycle) return refuse(`${cycle.join(' joins ')}, so none of them can start; remove one of these keys`);
+  // The namespace of the target is that of the machine, which needs a grant of its own.
+  if (wayOf(scope, key).some((one) => textOf(one.get(key)) === 'host'))
+    return { run: key === 'pid' ? { pid: 'host' } : { network: 'host' } };
+  if (new Set(targetsOf(service)).size > 1) return refuse('network_mode and pid name different services; name the same in both');
+  const join = { service: record, ...(key === 'pid' ? { pid: true } : { network: true }) };
+  return { ...(key === 'network_mode' && { mesh_mode: 'none' }), run: { join } };
+}
+
+export const networkMode: Rule = (part, scope) => {
+  if (textOf(part) === 'host') return { run: { network: 'host' } };
+  if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
+  if (['bridge', 'default'].includes(textOf(part))) return {};
+  const piece = joining(part, 'network_mode', scope);
+  for (const key of piece.run ? ofOwnNetwork : []) {
+    const given = scope.keys.get(key);
+    if (given && itemsOf(given).some((item) => textOf(item) !== '' || fieldsOf(item).size > 0))
+      scope.report('refused', given, key, `as with Docker, it conflicts with network_mode ${textOf(part)}; set it in that service`);
+  }
+  return piece;
+};
+
+export const pid: Rule = (part, scope) => {
+  if (textOf(part) === 'host') return { run: { pid: 'host' } };
+  return textOf(part) === '' ? {} : joining(part, 'pid', scope);
+};
+
+/** The service, and those that it joins, directly or through others. */
+function withTargets(service: Service, all: readonly Service[], follows: (one: Service) => boolean = () => true): Service[] {
+  const found = new Set([service]);
+  for (const one of found) for (const other of all) if (other.name === one.run?.join?.service && follows(one)) found.add(other);
+  return [...found];
+}
+
+/** A target must be placed where its joiners can run, and ends before its successor starts, because they can't be in both. */
+function asTarget(service: Service, all: readonly Service[]): Service {
+  const joiners = all.filter((one) => one !== service && withTargets(one, all).includes(service));
+  if (joiners.length === 0) return service;
+  const constraints = [...new Set([service, ...joiners].flatMap(({ placement }) => placement?.constraints ?? []))];
+  const placement = constraints.length > 0 && { placement: { ...service.placement, constraints } };
+  return { ...service, ...placement, update: { order: 'stop-first', ...service.update } };
+}
+
+/** With Docker, a container has the /etc/hosts, /etc/hostname and /etc/resolv.conf that its target mounts. */
+function runOfJoiner(service: Service, all: readonly Service[]): Run {
+  const [, ...targets] = withTargets(service, all, ({ run }) => run?.join?.network === true);
+  let { run = {} } = service;
+  for (const { files = [], secret_files: secrets = [], volumes = [] } of targets.map((one) => one.run ?? {})) {
+    const own = networkFilesOf(run);
+    const isNew = (path: string): boolean => isNetworkFile(path) && !own.includes(normalizePath(path));
+    for (const one of files) if (isNew(one.path)) run = { ...run, files: [...(run.files ?? []), one] };
+    for (const one of secrets) if (isNew(one.target)) run = { ...run, secret_files: [...(run.secret_files ?? []), one] };
+    for (const one of volumes) if (isNew(one.target)) run = { ...run, volumes: [...(run.volumes ?? []), one] };
+  }
+  return run;
+}
+
+/** The record with what it needs from the services that it joins, or that join it. `all` contains it. */
+export function withJoined(service: Service, all: readonly Service[]): Service {
+  return { ...asTarget(service, all), ...(service.run?.join && { run: runOfJoiner(service, all) }) };
+}

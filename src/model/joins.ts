@@ -1,0 +1,16 @@
+// `run.join`: what a container may combine with the namespaces of another service.
+import type { Run } from './generated.ts';
+import { normalizePath } from './path.ts';
+
+const networkFiles = ['/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
+
+/** Whether Docker mounts this file of a container into each container that joins its network, and writable. */
+export function isNetworkFile(target: string): boolean {
+  return networkFiles.includes(normalizePath(target));
+}
+
+/** The network files over which a container mounts its own. */
+export function networkFilesOf({ files = [], secret_files: secrets = [], volumes = [] }: Run): string[] {
+  const targets = [...[...secrets, ...volumes].map(({ target }) => target), ...files.map(({ path }) => path)];
+  return targets.filter(isNetworkFile).map(normalizePath);
+}

@@ -1,7 +1,7 @@
 // Reads DNS queries and writes answers. The codec is dns-packet.
 // Guarantees: a message of any content costs little, as only its question is decoded. An answer repeats the question byte
 // by byte, as clients compare it, upper and lower case included (draft-vixie-dnsext-dns0x20).
-import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, RECURSION_AVAILABLE, RECURSION_DESIRED, TRUNCATED_RESPONSE } from 'dns-packet';
+import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, RECURSION_AVAILABLE, RECURSION_DESIRED } from 'dns-packet';
 
 export interface Query {
   /** The whole message. */
@@ -65,13 +65,6 @@ export function refusal(packet: Buffer, rcode: Rcode): Buffer {
   packet.copy(header, 0, 0, 4);
   header.writeUInt16BE(0x8000 | (packet.readUInt16BE(2) & 0x7900) | rcode, 2);
   return header;
-}
-
-/** An empty answer that is marked as truncated, so that the client asks again over TCP. */
-export function retryOverTcp(query: Query): Buffer {
-  const answer = answerTo(query, rcodes.noError);
-  answer.writeUInt16BE(answer.readUInt16BE(2) | TRUNCATED_RESPONSE, 2);
-  return answer;
 }
 
 /** An answer of our own. */

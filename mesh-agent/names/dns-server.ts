@@ -8,7 +8,7 @@ import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';
 import type { Budget } from './budget.ts';
-import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodes, refusal, retryOverTcp } from './dns-message.ts';
+import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodes, refusal } from './dns-message.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
 import { answerLocally, type Local } from './zone.ts';
 
@@ -45,8 +45,6 @@ const maxForwardedBytes = 512;
 const idleMs = 10_000;
 /** How long a query waits for the first list of addresses. */
 const loadedMs = 2000;
-/** The size that every resolver accepts over UDP (RFC 1035, 4.2.1). */
-const maxDatagramBytes = 512;
 
 export class DnsServer {
   readonly #clock: Clock;
@@ -75,8 +73,6 @@ export class DnsServer {
     if (typeof query === 'number') return this.#counted('malformed', refusal(packet, query));
     const local = await this.#answerLocally(query, client);
     if (local) return this.#counted(local.result, local.answer);
-    // A few long datagrams of one caller would fill the resolver's buffer, which all callers share.
-    if (!isLong && packet.length > maxDatagramBytes) return this.#counted('refused', retryOverTcp(query));
     return client.hasOwnServers ? this.#counted('refused', answerTo(query, rcodes.refused)) : this.#forward(query, client, isLong);
   }
 

@@ -159,15 +159,6 @@ test('a truncated answer is complete over TCP, also for several queries on one c
   );
 });
 
-test('a long query reaches the resolvers only over TCP', async (t) => {
-  replies[0] = address;
-  const query = Buffer.concat([queryFor('example.com'), Buffer.alloc(600)]);
-  const client = await Client.open(dns, front);
-  t.after(() => client.close());
-  assert.equal(summary((await client.ask(query)) ?? assert.fail()), 'NOERROR truncated');
-  assert.deepEqual((await askOverTcp(dns, front, [query])).map(summary), ['NOERROR A 192.0.2.1']);
-});
-
 test('an answer with another id or question does not count', async () => {
   replies[0] = (query) => {
     const forged = replyTo(query, [{ type: 'A', name: 'example.com', data: '198.51.100.66' }]);

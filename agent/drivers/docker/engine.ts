@@ -379,7 +379,7 @@ class DockerEngine implements ContainerEngine {
 
   async #start(found: Docker.ContainerInspectInfo): Promise<void> {
     const short = found.Id.slice(0, 12);
-    checkPortsFree(found.HostConfig);
+    await checkPortsFree(found.HostConfig);
     try {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {

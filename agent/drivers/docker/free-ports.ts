@@ -2,11 +2,8 @@
 // Docker forwards a port by rules of the packet filter, which would take the packets of a program that listens there.
 import type { HostConfig } from 'dockerode';
 import { normalizedIp } from '#model/address.ts';
-import { PhotonError } from '#model/errors.ts';
-import { isSamePort, type MachinePort } from '#model/publish.ts';
-import { nextStep } from '#model/reasons/advice.ts';
-import { hostPort } from '#plan/node/service-addresses.ts';
-import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
+import type { MachinePort } from '#model/publish.ts';
+import { checkPortFree } from '#agent/drivers/free-port.ts';
 
 function portsOf({ PortBindings: bindings }: HostConfig): MachinePort[] {
   return Object.entries((bindings ?? {}) as Record<string, { HostIp: string; HostPort: string }[]>).flatMap(([target, places]) =>
@@ -18,18 +15,7 @@ function portsOf({ PortBindings: bindings }: HostConfig): MachinePort[] {
   );
 }
 
-/** Throws `port_taken`, with the name of the program if the agent may see it. */
-export function checkPortsFree(config: HostConfig): void {
-  for (const [protocol, ports] of Map.groupBy(portsOf(config), (one) => one.protocol)) {
-    for (const { address, inode, port } of boundPorts(protocol)) {
-      if (!ports.some((one) => isSamePort(one, { addr: normalizedIp(address) ?? address, port, protocol }))) continue;
-      const user = processWithSocket(inode);
-      const facts = { address: hostPort(address, port), port };
-      const name = user ? `${user.title} (pid ${user.pid})` : 'another process';
-      throw new PhotonError('port_taken', `${facts.address}${protocol === 'udp' ? '/udp' : ''} is in use by ${name}`, {
-        facts,
-        next: nextStep('port_taken', {}, facts),
-      });
-    }
-  }
+/** Throws `port_taken`. Docker reports other problems itself, and chooses the ports that have no number. */
+export async function checkPortsFree(config: HostConfig): Promise<void> {
+  for (const one of portsOf(config)) if (one.port > 0) await checkPortFree(one);
 }

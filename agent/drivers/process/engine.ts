@@ -5,7 +5,6 @@
 import { defaultStopSignal } from '#model/defaults.ts';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import { nextStep } from '#model/reasons/advice.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import type {
   Engine,
@@ -18,10 +17,10 @@ import type {
   UnitLabels,
   UnitSpec,
 } from '#platform/ports.ts';
-import { listenProblem } from '#platform/net/listen.ts';
 import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import { checkPortFree } from '#agent/drivers/free-port.ts';
 import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
@@ -103,7 +102,7 @@ class ProcessEngine implements Engine {
         throw new PhotonError('unit_broken', 'could not start the process: the file with its command is missing', {
           where: this.#file(instance),
         });
-      for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkPortFree)(port);
+      for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
       const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
       for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
       const launched = await processSpec(spec);
@@ -259,13 +258,7 @@ async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
 }
 
 /** Binds the port for a moment: an app without its port would report that only in its own log. */
-async function checkPortFree({ addr, port }: { addr: string; port: number }): Promise<void> {
-  const problem = await listenProblem(addr, port);
-  if (problem?.code === 'EADDRINUSE') {
-    throw new PhotonError('port_taken', `${addr}:${port} is in use by another process`, {
-      facts: { address: `${addr}:${port}`, port },
-      next: nextStep('port_taken', {}, { port }),
-    });
-  }
+async function checkCanListen({ addr, port }: { addr: string; port: number }): Promise<void> {
+  const problem = await checkPortFree({ addr, port, protocol: 'tcp' });
   if (problem) throw new PhotonError('process_failed', `could not listen on ${addr}:${port}: ${problem.message}`, { cause: problem });
 }

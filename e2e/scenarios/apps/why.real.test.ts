@@ -196,7 +196,7 @@ test('ctl why explains an app that listens only on loopback, and an image that n
 
 test('if another process uses a port, ctl why names the port and suggests freeing it', async () => {
   const { found } = await obstacle('fixed', 'port_taken');
-  assert.match(found.message, worded(/127\.0\.0\.171:\d+ is in use by another process/));
+  assert.match(found.message, worded(/127\.0\.0\.171:\d+ is in use by .+ \(pid \d+\)/));
   await readable('fixed', /port_taken/, /do: free the port/);
   assert.equal((await ctl('delete', 'service', 'fixed')).code, 0);
 });

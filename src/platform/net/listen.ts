@@ -1,7 +1,8 @@
 // Starts a server's listener.
 // Guarantees: fails with `port_taken` if the address is not available. Later errors, such as a lack of file descriptors, do not end the
 // server, as the next connection may succeed.
-import { createServer, type ListenOptions, type Server } from 'node:net';
+import { createSocket } from 'node:dgram';
+import { createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import { type ErrorDetails, PhotonError } from '#model/errors.ts';
 
 /** `details`: what to add to the error for the operator: the address, and what to do. */
@@ -18,17 +19,29 @@ export function startListening(server: Server, at: ListenOptions, details: Error
   });
 }
 
-/**
- * Listens at a TCP port for a moment; undefined if that works. A listener on all IPv6 addresses counts for every address: apps often listen
- * on both families, and the rules for their ports apply to both.
- */
-export async function listenProblem(host: string, port: number): Promise<NodeJS.ErrnoException | undefined> {
-  const attempt = (at: ListenOptions): Promise<NodeJS.ErrnoException | undefined> =>
+type Problem = NodeJS.ErrnoException | undefined;
+
+/** For each protocol: binds a port, and closes it again. */
+const attempts = {
+  tcp: (host: string, port: number, ipv6Only: boolean): Promise<Problem> =>
     new Promise((resolve) => {
       // An open connection would delay the close.
       const server = createServer((socket) => socket.destroy()).once('error', resolve);
-      server.listen({ ...at, port, exclusive: true }, () => server.close(() => resolve(undefined)));
-    });
-  const ofIpv6 = await attempt({ host: '::', ipv6Only: true });
-  return ofIpv6?.code === 'EADDRINUSE' ? ofIpv6 : attempt({ host });
+      server.listen({ host, port, ipv6Only, exclusive: true }, () => server.close(() => resolve(undefined)));
+    }),
+  udp: (address: string, port: number, ipv6Only: boolean): Promise<Problem> =>
+    new Promise((resolve) => {
+      const socket = createSocket({ type: isIPv6(address) ? 'udp6' : 'udp4', ipv6Only });
+      const close = (problem?: Problem): void => void socket.close(() => resolve(problem));
+      socket.once('error', close).bind({ address, port, exclusive: true }, close);
+    }),
+};
+
+/**
+ * Listens at a port for a moment; undefined if that works. A listener on IPv6 counts for IPv4 too: apps often listen on both families, and
+ * the rules for their ports apply to both.
+ */
+export async function listenProblem(host: string, port: number, protocol: 'tcp' | 'udp' = 'tcp'): Promise<Problem> {
+  const ofIpv6 = isIPv6(host) ? undefined : await attempts[protocol]('::', port, true);
+  return ofIpv6?.code === 'EADDRINUSE' ? ofIpv6 : attempts[protocol](host, port, false);
 }

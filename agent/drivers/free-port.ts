@@ -1,0 +1,28 @@
+// Checks a port of the machine before an app gets it.
+// Guarantees: the kernel decides, by a bind. Its table of sockets only names the program, because many listeners can hide one there.
+import { normalizedIp } from '#model/address.ts';
+import { PhotonError } from '#model/errors.ts';
+import { isSamePort, type MachinePort } from '#model/publish.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import { hostPort } from '#plan/node/service-addresses.ts';
+import { listenProblem } from '#platform/net/listen.ts';
+import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
+
+/** Throws `port_taken`, with the name of the program if the agent may see it. Returns any other reason why the agent can't listen there. */
+export async function checkPortFree(desired: MachinePort): Promise<Error | undefined> {
+  const { addr, port, protocol } = desired;
+  const problem = await listenProblem(addr, port, protocol);
+  if (!problem) return undefined;
+  const socket = boundPorts(protocol).find((one) =>
+    isSamePort(desired, { addr: normalizedIp(one.address) ?? one.address, port: one.port, protocol }),
+  );
+  // An agent that is not root can't bind a port below 1024, and has only the table.
+  if (!socket && problem.code !== 'EADDRINUSE') return problem;
+  const user = socket && processWithSocket(socket.inode);
+  const facts = { address: hostPort(socket?.address ?? addr, port), port };
+  const name = user ? `${user.title} (pid ${user.pid})` : 'another process';
+  throw new PhotonError('port_taken', `${facts.address}${protocol === 'udp' ? '/udp' : ''} is in use by ${name}`, {
+    facts,
+    next: nextStep('port_taken', {}, facts),
+  });
+}

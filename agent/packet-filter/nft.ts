@@ -3,7 +3,6 @@
 // chain. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
-import { networkInterfaces } from 'node:os';
 import { addressOfNumber } from '#model/address.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
@@ -26,10 +25,9 @@ import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { listenProblem } from '#platform/net/listen.ts';
 import { FilterCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
+import { uplinkBridges } from './uplinks.ts';
 
 const hostsFile = '/etc/hosts';
-/** Docker names a bridge after the id of its network. */
-const otherBridge = /^br-(?![0-9a-f]{12}$)[\w.-]+$/;
 
 export function createPacketFilter(table: string): PacketFilter {
   return new NftTable(table);
@@ -53,7 +51,7 @@ class NftTable implements PacketFilter {
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     this.#forwarding = await readForwarding(this.#forwarding);
     const conflict = isLocal ? undefined : await conflictWith(range);
-    const otherBridges = Object.keys(networkInterfaces()).filter((name) => otherBridge.test(name));
+    const uplinks = await uplinkBridges();
     const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
     return {
       table: listing === undefined ? 'absent' : listing === own ? 'current' : 'changed',
@@ -61,7 +59,7 @@ class NftTable implements PacketFilter {
       isLocal,
       ...(conflict !== undefined && { conflict }),
       ...(this.#forwarding && { forwarding: this.#forwarding }),
-      ...(otherBridges.length > 0 && { otherBridges }),
+      ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
       ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
   }

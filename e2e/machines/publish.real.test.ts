@@ -5,6 +5,7 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { instances, serviceOf } from '#e2e/scenarios/support.ts';
+import { openingFrame } from './attacks/frames.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import { type Machine, quote } from './machine.ts';
@@ -126,6 +127,55 @@ test('a published port takes no traffic from a running program, and the reason n
   assert.equal(await ask(outside, `tcp:${ip}:7001`), `tcp:7001 ${outside.ip}`);
   assert.equal(await ask(outside, `udp:${ip}:7002`), `udp:7002 ${outside.ip}`);
   await deployer.ctl(['stack', 'delete', 'thief', '--force']);
+});
+
+test('thousands of listeners hide no port from the check', async (t) => {
+  const program = `for $port (10000..14999) { socket($all[$port], AF_INET, SOCK_STREAM, 0) or die $!;
+    bind($all[$port], sockaddr_in($port, INADDR_ANY)) and listen($all[$port], 1) } sleep`;
+  await cluster.first.must(`systemd-run --unit listeners -p LimitNOFILE=6000 perl -MSocket -e ${quote(program)}`);
+  t.after(() => cluster.first.must('systemctl stop listeners'));
+  await waitFor('the listeners', () => cluster.first.must('ss -Hltn sport = 14999'));
+  const rows = [...(await cluster.first.read('/proc/net/tcp')).matchAll(/: 0{8}:(\w{4}) 0{8}:0{4} 0A/g)];
+  const last = rows.map(([, port = '']) => Number.parseInt(port, 16)).findLast((port) => port >= 10_000 && port < 15_000);
+  await deployed(deployer, 'hidden', { web: { command: 'tcp:80', ports: [`${last}:80`] } });
+  await reasonOf('hidden-web', new RegExp(`^port_taken: 0.0.0.0:${last} is in use by another process`));
+  const error = `docker inspect -f '{{.State.Error}}' $(docker ps -aq --filter label=photoncloud.service=hidden-web)`;
+  assert.equal(await cluster.first.must(error), '\n', 'Docker has not tried the port');
+  await deployer.ctl(['stack', 'delete', 'hidden', '--force']);
+});
+
+test('a DHCP server of the machine serves a neighbour without an address', async (t) => {
+  await cluster.first.write('/udhcpd.conf', 'interface eth0\nstart 198.51.100.9\nend 198.51.100.9\nlease_file /udhcpd.leases\n');
+  await cluster.first.must('systemd-run --unit dhcp busybox udhcpd -f -a 1 /udhcpd.conf');
+  t.after(() => cluster.first.must('systemctl stop dhcp'));
+  assert.match(await outside.must('busybox udhcpc -f -q -n -t 60 -T 1 -s /bin/true 2>&1'), /lease of 198\.51\.100\.9 obtained/);
+});
+
+test("a published UDP port and a neighbour's broadcast from 0.0.0.0 send nothing to a port on loopback", async (t) => {
+  const machine = cluster.first;
+  await deployed(deployer, 'dhcp', { web: { command: 'udp:80', ports: ['67:80/udp', '7020:80/udp'] } }, '--wait');
+  const program = `for (const port of [68, 7021]) require('dgram').createSocket('udp4', (_, from) => console.log(from.port, 'to', port))
+    .bind(port, '127.0.0.1', () => console.log('up'))`;
+  const receiver = machine.start(`node -e ${quote(program)}`);
+  await waitFor('the program to listen', () => receiver.output() === 'up\nup\n');
+  const link = { from: '02:00:00:00:00:66', to: 'ff:ff:ff:ff:ff:ff' };
+  const frames = [67, 7020].flatMap((port) =>
+    [68, 7021].map((from) => openingFrame(link, { protocol: 'udp', source: '0.0.0.0', target: '255.255.255.255', port }, from)),
+  );
+  const script = `socket(S, 17, 3, 0) or die $!; $link = pack("S n i x12", 17, 0, shift); send(S, pack("H*", $_), 0, $link) or die $! for @ARGV`;
+  const attack = async (): Promise<void> => {
+    await outside.must(`perl -e ${quote(script)} $(cat /sys/class/net/eth0/ifindex) ${frames.join(' ')}`);
+    // Docker's proxy has passed the earlier datagrams when it answers these.
+    for (const port of [67, 7020]) await waitFor('the app', () => ask(machine, `udp:127.0.0.1:${port}`));
+  };
+  for (let round = 0; round < 3; round++) await attack();
+  assert.equal(receiver.output(), 'up\nup\n');
+  await machine.must('systemctl stop photoncloud-agent');
+  t.after(() => machine.must('systemctl start photoncloud-agent'));
+  await machine.must(`nft flush chain inet $(nft list tables | grep -o 'photoncloud_.*') sources`);
+  await attack();
+  const all = ['67 to 68', '67 to 7021', '7020 to 68', '7020 to 7021'];
+  await waitFor('all datagrams without the rules', () => all.every((line) => receiver.output().includes(line)));
 });
 
 test('a port on loopback and port 53 need a grant, and only the machine reaches loopback', async () => {

@@ -1,7 +1,7 @@
 // Sends DNS queries to the server of a cluster. Each query has its own socket, as with the C library.
 //   dns-load flood NAME...      never ends: over UDP, with short and long messages, and over TCP
 //   dns-load ask SECONDS NAME...  asks for each name 25 times over UDP and over TCP, and repeats no query.
-//                               Prints `sent`, then each query that had no address after SECONDS, and their number
+//                               Prints `sent`, then each query whose first answer within SECONDS was not its own with an address, and their number
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>
@@ -57,6 +57,8 @@ static void ask(int seconds, int count, char **names) {
   int fds[most_names * times * 2], all = count * times * 2, lost = 0;
   for (int at = 0; at < all; at++) {
     int is_tcp = at % 2, length = query(names[at / 2 % count]);
+    // The queries of a flood have the id 0.
+    message[3] = at + 1;
     fds[at] = dial(is_tcp ? SOCK_STREAM : SOCK_DGRAM);
     send(fds[at], message + (is_tcp ? 0 : 2), length + (is_tcp ? 2 : 0), MSG_NOSIGNAL);
   }
@@ -67,9 +69,11 @@ static void ask(int seconds, int count, char **names) {
     struct pollfd one = {fds[at], POLLIN};
     int start = at % 2 * 2, left = end - time(NULL);
     int length = poll(&one, 1, left > 0 ? left * 1000 : 0) == 1 ? recv(fds[at], message, sizeof message, 0) : 0;
-    if (length >= start + 12 && message[start + 7] > 0) continue;
+    int is_own = message[start + 1] == at + 1, has_address = message[start + 7] > 0;
+    if (length >= start + 12 && is_own && has_address) continue;
     lost++;
-    printf("%s over %s: %s\n", names[at / 2 % count], start ? "TCP" : "UDP", length > 0 ? "no address" : "no answer");
+    printf("%s over %s: %s%s\n", names[at / 2 % count], start ? "TCP" : "UDP", length <= 0 ? "no answer" : has_address ? "address" : "no address",
+           length > 0 && !is_own ? ", for another query" : "");
   }
   printf("lost %d of %d\n", lost, all);
 }

@@ -114,6 +114,13 @@ async function uidOf(service: string): Promise<number> {
   return Number(/uid:(\d+)/.exec(await node.must(`ss -Hltne src ${address}`))?.[1]);
 }
 
+/** Starts a command line with the user and the cgroup of a service's process. */
+async function asProcessOf(service: string): Promise<string> {
+  const uid = await uidOf(service);
+  const cgroup = `$(findmnt -nfo TARGET -t cgroup2)$(sed -n 's/^0:://p' /proc/$(pgrep -o -u ${uid})/cgroup)`;
+  return `echo $$ >${cgroup}/cgroup.procs && ${asUser(uid)}`;
+}
+
 const inContainer = (service: string): string => `docker exec $(docker ps -q -f name=${service})`;
 
 async function assertIngressClosed(...uids: number[]): Promise<void> {
@@ -209,8 +216,8 @@ test('a container reaches no loopback port of the machine', async () => {
 test('while a container and a process flood the DNS server, other services lose no lookup', async () => {
   const names = 'shop outside.example';
   const program = '/opt/load/dns-load';
-  const askers = [`${inContainer('shop')} dns-load`, `${asUser(await uidOf('echo'))} ${program}`];
-  const floods = [`${inContainer('evil')} dns-load`, `${asUser(await uidOf('tool'))} ${program}`].map((one) =>
+  const askers = [`${inContainer('shop')} dns-load`, `${await asProcessOf('echo')} ${program}`];
+  const floods = [`${inContainer('evil')} dns-load`, `${await asProcessOf('tool')} ${program}`].map((one) =>
     node.start(`${one} flood ${names}`),
   );
   const sidecar = /pid=(\d+)/.exec(await node.must('ss -Hlunp src 10.211.0.1'))?.[1];

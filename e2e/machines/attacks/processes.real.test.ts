@@ -9,7 +9,7 @@ import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
 import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
-import { quote } from '#e2e/machines/machine.ts';
+import { quote, type Running } from '#e2e/machines/machine.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
@@ -275,14 +275,24 @@ test('a confined process opens no vsock, also not by io_uring or socketcall', as
   assert.deepEqual([await inApp('sockets', '/opt/sockets'), await besideApp('sockets', '/opt/sockets')], [usual, usual]);
 });
 
-test("a confined process reaches a network behind a bridge of the machine, but none of Docker's", async () => {
-  await cluster.first.must(`ip link add br-lan type bridge; ip address add 198.51.100.1/24 dev br-lan; ip link set br-lan up
-    docker network create --subnet 203.0.113.0/24 foreign`);
+test('a confined process reaches other machines behind a bridge, but no bridge of Docker, whatever its name', async (t) => {
+  const bridge = (name: string, port: string, address: string): string =>
+    `ip link add ${name} up type bridge; ip link add ${name}-port up master ${name} ${port}; ip address add ${address}/25 dev ${name}`;
+  t.after(() => cluster.first.must('ip link delete wan'));
+  await cluster.first.must(`docker network create --subnet 203.0.113.0/25 foreign
+    docker network create --subnet 203.0.113.128/25 --opt com.docker.network.bridge.name=named named
+    docker run --detach --network named --ip 203.0.113.130 ${busyboxImage}
+    ${bridge('lan', 'link eth0 type macvlan', '198.51.100.1')}
+    ${bridge('wan', 'type veth peer name router', '198.51.100.129')}; ip link set router up
+    ip route add default via 198.51.100.130 metric 9999`);
   const sendTo = (address: string): string =>
     `perl -MSocket -e 'socket(S, AF_INET, SOCK_DGRAM, 0); print send(S, "?", 0, sockaddr_in(9, inet_aton("${address}"))) ? "sent" : $!'`;
-  await waitFor('the rules for the bridge', async () => (await inApp('confined', sendTo('198.51.100.2'))) === 'sent');
-  assert.equal(await inApp('shadow', sendTo('203.0.113.2')), 'sent');
-  assert.equal(await inApp('confined', sendTo('203.0.113.2')), 'Operation not permitted');
+  for (const address of ['198.51.100.2', '198.51.100.130'])
+    await waitFor(`the rules for ${address}`, async () => (await inApp('confined', sendTo(address))) === 'sent');
+  for (const address of ['203.0.113.2', '203.0.113.130']) {
+    assert.equal(await inApp('shadow', sendTo(address)), 'sent');
+    assert.equal(await inApp('confined', sendTo(address)), 'Operation not permitted');
+  }
 });
 
 const containerAt = (name: string, port: number, fields: Manifest = {}): Manifest =>
@@ -471,23 +481,81 @@ test('a confined process reaches no port that Docker publishes through a virtual
   await deployer.apply([{ name: 'detour', run: { driver: 'process', command: detour } }], '--wait');
 });
 
+/** Perl: a DNS query. */
+const queryFor = (name: string): string => `pack("n6 C/a C/a x n2", 1, 256, 1, 0, 0, 0, "${name}", "mesh", 1, 1)`;
+
 /** Sends a DNS query from 127.0.0.2 with the source 127.0.0.1, by `sendmsg` with IP_PKTINFO. */
-function forgedQuery(name: string, port: number): string {
+function forgedQuery(name: string, port: number, server: string): string {
   const script = `socket(S, AF_INET, SOCK_DGRAM, 0); bind(S, sockaddr_in(${port}, inet_aton("127.0.0.2"))) or die $!;
-    $to = sockaddr_in(53, inet_aton("10.211.0.1")); $query = pack("n6 C/a C/a x n2", 1, 256, 1, 0, 0, 0, "${name}", "mesh", 1, 1);
+    $to = sockaddr_in(53, inet_aton("${server}")); $query = ${queryFor(name)};
     $parts = pack("P Q", $query, length $query); $source = pack("Q i3 a4 x8", 28, 0, 8, 0, INADDR_LOOPBACK);
     $message = pack("P L x4 P Q P Q x8", $to, 16, $parts, 1, $source, 32); syscall(${process.arch === 'x64' ? 46 : 211}, fileno(S), $message, 0)`;
   return `perl -MSocket -e ${quote(script)}`;
 }
 
-test('a confined process leads no answer to a UDP port on loopback by the source of its datagram', async () => {
-  const program = `require('dgram').createSocket('udp4', (text) => console.log(String(text))).bind(7312, '127.0.0.1', () => console.log('up'))`;
-  const listener = cluster.first.start(`node -e ${quote(program)}`);
-  await waitFor('the program to listen', () => listener.output().includes('up'));
-  assert.equal(await inApp('confined', forgedQuery('process', 7312)), '');
-  await cluster.first.must(forgedQuery('helper', 7312), { user: 'helper' });
-  await waitFor('the answer for another user', () => listener.output().includes('helper'));
-  assert.doesNotMatch(listener.output(), /process/);
+/** Sends a DNS query from a port of 127.0.0.1, and prints the answer. */
+function ownQuery(name: string, port: number, server: string): string {
+  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); bind(S, sockaddr_in(${port}, INADDR_LOOPBACK)) or die $!;
+    send(S, ${queryFor(name)}, 0, sockaddr_in(53, inet_aton("${server}"))); alarm 60; recv(S, $_, 512, 0); print`;
+  return `perl -MSocket -e ${quote(script)}`;
+}
+
+/** Starts a program of the machine that prints its datagrams, and returns when it listens. `answer`: its code for each of them. */
+async function startReceiver(address: string, port: number, answer = ''): Promise<Running> {
+  const program = `const open = () => require('dgram').createSocket({ type: 'udp4', reuseAddr: true });
+    open().on('message', function (text, from) { console.log(String(text)); ${answer} }).bind(${port}, '${address}', () => console.log('up'))`;
+  const receiver = cluster.first.start(`node -e ${quote(program)}`);
+  await waitFor('the program to listen', () => receiver.output().includes('up'));
+  return receiver;
+}
+
+test('a confined process leads no answer of DNS to a UDP port on loopback by the source of its query', async () => {
+  await startReceiver('127.0.0.53', 53, 'this.send(text, from.port, from.address)');
+  const other = 'const other = open(); other.bind(53, "127.0.0.55", () => other.send(text, from.port, from.address, () => other.close()))';
+  await startReceiver('127.0.0.54', 53, other);
+  for (const port of [7312, 61_312]) {
+    const receiver = await startReceiver('127.0.0.1', port);
+    assert.equal(await inApp('confined', forgedQuery('process', port, '127.0.0.54')), '');
+    for (const [at, server] of ['10.211.0.1', '127.0.0.53'].entries()) {
+      assert.equal(await inApp('confined', forgedQuery('process', port, server)), '');
+      await cluster.first.must(forgedQuery(`helper${at}`, port, server), { user: 'helper' });
+      await waitFor('the answer for another user', () => receiver.output().includes(`helper${at}`));
+    }
+    assert.doesNotMatch(receiver.output(), /process/);
+  }
+});
+
+test('a confined process and other programs get their answers of DNS at a port that the other has used', async () => {
+  for (const server of ['10.211.0.1', '127.0.0.53'])
+    for (const name of ['first', 'second']) {
+      assert.match(await inApp('confined', ownQuery(name, 61_313, server)), new RegExp(name));
+      assert.match(await inApp('neighbour', ownQuery(name, 61_313, server)), new RegExp(name));
+      assert.match(await cluster.first.must(ownQuery(name, 61_313, server)), new RegExp(name));
+    }
+});
+
+test('a late answer of DNS reaches no program that has got the port of a confined process, also after its service has ended', async () => {
+  // It answers the waiting queries when it gets one for `now`.
+  const late = `(this.waiting ??= []).push([text, from.port, from.address]);
+    if (text.includes('now')) for (const answer of this.waiting.splice(0)) this.send(...answer)`;
+  const resolver = await startReceiver('127.0.0.56', 53, late);
+  // The answer for another user needs its tracked connection, also on a slow machine.
+  await cluster.first.must('sysctl -w net.netfilter.nf_conntrack_udp_timeout=3600');
+  const leave = (name: string): string => ownQuery(name, 61_314, '127.0.0.56').replace('alarm 60', 'exit');
+  await deployer.apply([appOf('leaves')]);
+  await cluster.first.must(leave('helper'), { user: 'helper' });
+  await inApp('confined', leave('process'));
+  await inApp('leaves', leave('process-that-ended'));
+  await waitFor('the queries', () => resolver.output().includes('process-that-ended'));
+  const rules = async (): Promise<number> => (await cluster.first.must('nft list ruleset')).split('ct original zone').length;
+  const before = await rules();
+  await deployer.ctl(['delete', 'service', 'leaves']);
+  await waitFor('the rules without the service', async () => (await rules()) < before);
+  const receiver = await startReceiver('127.0.0.1', 61_314);
+  await cluster.first.must(forgedQuery('now', 61_314, '127.0.0.56'));
+  await waitFor('the last answer', () => receiver.output().includes('now'));
+  assert.doesNotMatch(receiver.output(), /process/);
+  assert.match(receiver.output(), /helper/, 'without confinement');
 });
 
 test('a job without ports silences no program at its host_port', async () => {

@@ -8,6 +8,7 @@ import { knownUnits } from '#plan/node/engines.ts';
 import { driversThat } from '#model/drivers.ts';
 import { isConfined } from '#plan/node/process-users.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
+import { askerRules, misledAnswerRule, ownAnswerRule, queryRules, zoneRules } from './dns-answers.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
@@ -70,19 +71,30 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
     `${accepts} drop`,
     ...sendRules(packetFilter, services, ports).map((rule) => `meta skuid ${setOf(owners.map(({ uid }) => uid))} ${rule}`),
   ];
-  const chainLines = (hook: string, rules: readonly string[]): string[] => {
-    const chain = `inet ${table} confined_${hook}`;
+  const chainLines = (name: string, hook: string, rules: readonly string[]): string[] => {
+    const chain = `inet ${table} confined_${name}`;
     const added = rules.map((rule) => `add rule ${chain} ${rule}`);
-    return [`add chain ${chain} { type filter hook ${hook} priority 0; }`, `flush chain ${chain}`, ...added];
+    return [`add chain ${chain} { type ${hook}; }`, `flush chain ${chain}`, ...added];
   };
-  const lines = [`add table inet ${table}`, ...chainLines('output', output), ...chainLines('input', receiveRules(packetFilter, services))];
+  const askers = services.map(({ cgroup }) => cgroup);
+  const lines = [
+    `add table inet ${table}`,
+    // After `local_queries`: the first zone of a packet counts.
+    ...chainLines('zones', 'filter hook output priority -299', zoneRules(askers)),
+    ...chainLines('queries', 'filter hook output priority mangle', queryRules(askers)),
+    ...chainLines('output', 'filter hook output priority 0', output),
+    // With any chain of this type, the kernel gives another source port to a query whose port is in use in another zone.
+    ...chainLines('sources', 'nat hook postrouting priority srcnat', []),
+    ...chainLines('askers', 'filter hook input priority -3', askerRules(askers)),
+    ...chainLines('input', 'filter hook input priority 0', receiveRules(packetFilter, services)),
+  ];
   return `${confinedHeading}${lines.join('\n')}\n`;
 }
 
 /** For the packets of confined processes. `ports`: conditions for their connections to sidecars. */
 function sendRules({ range, view }: PacketFilterSnapshot, services: readonly ConfinedService[], ports: readonly string[]): string[] {
-  const { firstClientPort = 0, otherBridges = [] } = view.known ? view.value : {};
-  const exceptOthers = otherBridges.length === 0 ? '' : ` oifname != ${setOf(otherBridges.map((name) => `"${name}"`))}`;
+  const { firstClientPort = 0, uplinkBridges = [] } = view.known ? view.value : {};
+  const exceptUplinks = uplinkBridges.length === 0 ? '' : ` oifname != ${setOf(uplinkBridges.map((name) => `"${name}"`))}`;
   const remember = `ct mark set ct mark | ${confinedMark}`;
   return [
     'ct state invalid drop',
@@ -90,12 +102,11 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     'meta l4proto tcp ct direction reply accept',
     // Listeners of this machine get these too.
     'fib daddr type { broadcast, multicast } reject',
-    // Docker's bridges, with containers that publish their ports on loopback only, or not at all. A new bridge is closed at once.
-    'oifname "docker0" reject',
-    `oifname "br-*"${exceptOthers} reject`,
+    // Containers there publish their ports on loopback only, or not at all. A new bridge is closed at once, whatever its name.
+    `meta oifkind "bridge"${exceptUplinks} reject`,
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
-    // A process can send from another loopback address than its own, and a program at that port then gets the answer.
+    // If a socket that shares its port closes after the check of an answer, the other program gets it. Servers have lower ports.
     `udp sport < ${firstClientPort} reject`,
     'meta l4proto udp ct original proto-dst != 53 reject',
     'meta l4proto { tcp, udp } th dport 53 accept',
@@ -127,9 +138,12 @@ function receiveRules({ view }: PacketFilterSnapshot, services: readonly Confine
         `iifname "lo" meta mark & ${ownMark + 0xff_ffff} == ${ownMark + at} ${inCgroup(cgroup)} accept comment "cgroup ${cgroup.id}"`,
     ),
     ...refuse(`iifname "lo" meta mark & ${ownMark} != 0`),
+    misledAnswerRule,
+    ownAnswerRule,
+    // A resolver on all addresses may answer from another one than was asked. Clients discard that, and it has no mark.
+    `iifname "lo" udp sport 53 udp dport >= ${firstClientPort} ct state new drop`,
     // A process can make any datagram look like an answer, by first sending one to each port of its sender.
     `udp dport >= ${firstClientPort} ct direction reply iifname != "lo" accept`,
-    `udp dport >= ${firstClientPort} ct direction reply ct original proto-dst 53 accept`,
     ...services.flatMap(({ appPorts, cgroup }) => [
       ...(appPorts.length === 0 ? [] : [`tcp dport ${setOf(appPorts)} ${inCgroup(cgroup)} accept`]),
       ...refuse(inCgroup(cgroup)),

@@ -88,10 +88,6 @@ test('a container sends only ICMP without an IPv6 address, also on a bridge with
   assert.match(rulesIn(node()) ?? '', /chain sources \{\n( {4}.*\n)* {4}iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop\n/);
 });
 
-test('a neighbour sends only DHCP from 0.0.0.0: the answer of a published UDP port would go to loopback', () => {
-  assert.match(rulesIn(node()) ?? '', /chain sources \{\n( {4}.*\n)* {4}iifname != "lo" ip saddr 0\.0\.0\.0 udp sport != 68 drop\n/);
-});
-
 test('the queries of a container are limited at any port of the DNS server, because the sidecar accepts them at its own port too', () => {
   const limit = `iifname "${bridge}" ip daddr 10.211.0.1 meta l4proto udp limit rate over`;
   assert.ok(rulesIn(node())?.includes(limit));

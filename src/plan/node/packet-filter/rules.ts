@@ -6,6 +6,7 @@
 import { numberOfAddress } from '#model/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
 import { chosenPortRules, strangerRules, translatedRule } from './chosen-ports.ts';
+import { misledAnswerRule } from './dns-answers.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 import { internalRules } from './internal.ts';
 
@@ -343,34 +344,41 @@ function guardedPorts(range: string | undefined): string[] {
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
 
+function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefined): string {
+  return chain('sources', 'filter hook prerouting priority raw', [
+    // A container can't take the address of another service.
+    'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
+    // IPv6 neighbours find each other with link-local addresses, or without one.
+    'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
+    // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
+    'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
+    // The same from a neighbour, which the container may help. No valid datagram has this source.
+    'iifname != "lo" ip6 saddr :: meta l4proto udp drop',
+    // The kernel accepts a broadcast from 0.0.0.0, and answers it on loopback too. Only clients of DHCP need that.
+    'iifname != "lo" ip saddr 0.0.0.0 udp sport . udp dport != { 68 . 67 } drop',
+    // A container can publish the port of DHCP servers. A real server never answers to loopback.
+    'iifname "lo" ip daddr 127.0.0.0/8 udp sport 67 udp dport 68 drop',
+    // A container can't become the router of the machine.
+    'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
+    // Some versions of Docker let containers send to the loopback addresses of the machine.
+    'iifname @bridges ip daddr 127.0.0.0/8 drop',
+    ...(range === undefined
+      ? []
+      : queryLimits(
+          bridges.map(({ bridge }) => `iifname ${quoted(bridge)}`),
+          dnsAddressOf(range),
+        )),
+  ]);
+}
+
 function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarUid = agentUid }: FilterFacts): string[] {
   const open = 'ct state established,related accept';
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
   return [
     ...(internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', internalRules(internal, range))]),
-    chain('sources', 'filter hook prerouting priority raw', [
-      // A container can't take the address of another service.
-      'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
-      // IPv6 neighbours find each other with link-local addresses, or without one.
-      'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
-      // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
-      'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
-      // The same from a neighbour, which the container may help. No valid datagram has this source.
-      'iifname != "lo" ip6 saddr :: meta l4proto udp drop',
-      // The kernel accepts a broadcast from 0.0.0.0, and answers it on loopback too. Only clients of DHCP need that.
-      'iifname != "lo" ip saddr 0.0.0.0 udp sport != 68 drop',
-      // A container can't become the router of the machine.
-      'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
-      // Some versions of Docker let containers send to the loopback addresses of the machine.
-      'iifname @bridges ip daddr 127.0.0.0/8 drop',
-      ...(range === undefined
-        ? []
-        : queryLimits(
-            bridges.map(({ bridge }) => `iifname ${quoted(bridge)}`),
-            dnsAddressOf(range),
-          )),
-    ]),
+    sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
+      misledAnswerRule,
       open,
       ...(range === undefined
         ? []

@@ -12,8 +12,8 @@ export interface FilterView {
   isLocal: boolean;
   /** A network or address that this machine uses already, among the virtual addresses. */
   conflict?: string;
-  /** Interfaces whose names start with `br-`, and that Docker has not named. */
-  otherBridges?: readonly string[];
+  /** Bridges that lead to other machines. */
+  uplinkBridges?: readonly string[];
   /** The lowest port that the kernel gives to a socket that names none. */
   firstClientPort?: number;
   /** Whether Docker's rules pass calls between its bridges. Absent if this machine cannot forward them, or cannot list them. */

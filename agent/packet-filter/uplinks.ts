@@ -1,0 +1,33 @@
+// Finds the bridges that lead to other machines. All others have only containers and virtual machines of this one.
+// Guarantees: an unreadable file shows no such bridge.
+import { readdir, readFile } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
+
+/** Names that rules can quote, except those that Docker makes from the id of a network: a node can have hundreds. */
+const candidate = /^(?!br-[0-9a-f]{12}$)[\w.-]+$/;
+const defaultRoutes = { route: /^(\S+)\t0{8}\t/gm, ipv6_route: /^0{32} 00 .* (\S+)$/gm };
+
+const entriesOf = (path: string): Promise<string[]> => readdir(`/sys/class/net/${path}`).catch(() => []);
+
+/** The bridges with a default route, or with a network card among their ports. */
+export async function uplinkBridges(): Promise<string[]> {
+  const found: string[] = [];
+  for (const name of Object.keys(networkInterfaces()).filter((one) => candidate.test(one))) {
+    const ports = await entriesOf(`${name}/brif`);
+    if (ports.length > 0 && ((await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true))) found.push(name);
+  }
+  return found;
+}
+
+async function hasDefaultRoute(name: string): Promise<boolean> {
+  for (const [file, pattern] of Object.entries(defaultRoutes)) {
+    const routes = await readFile(`/proc/net/${file}`, 'utf8').catch(() => '');
+    if ([...routes.matchAll(pattern)].some(([, device]) => device === name)) return true;
+  }
+  return false;
+}
+
+/** Also a VLAN or a bond, which have lower interfaces. */
+async function isCard(port: string): Promise<boolean> {
+  return (await entriesOf(port)).some((entry) => entry === 'device' || entry.startsWith('lower_'));
+}

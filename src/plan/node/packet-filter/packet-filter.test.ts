@@ -93,6 +93,12 @@ test('the queries of a container are limited at any port of the DNS server, beca
   assert.ok(rulesIn(node())?.includes(limit));
 });
 
+test('the data of TCP skips only rules for IPv6, UDP and new connections, whose number grows with the services', () => {
+  const skipped = /tcp flags & syn == 0 accept\n((?: {4}.*\n)+)/.exec(rulesIn(node()) ?? '')?.[1] ?? '';
+  assert.match(skipped, /limit rate/);
+  for (const rule of skipped.trimEnd().split('\n')) assert.match(rule, /(?<!!=) (ip6|icmpv6|udp|== syn) /);
+});
+
 test('without Docker or a trusted store, the last rules stay and are restored', () => {
   const written = { rules: 'the last rules', range };
   for (const change of [{ networks: { known: false, reason: 'silent' } }, { trustLevel: 'frozen' }] as const) {

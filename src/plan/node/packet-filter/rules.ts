@@ -348,6 +348,10 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
   return chain('sources', 'filter hook prerouting priority raw', [
     // A container can't take the address of another service.
     'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
+    // Some versions of Docker let containers send to the loopback addresses of the machine.
+    'ip daddr 127.0.0.0/8 iifname @bridges drop',
+    // Most packets end here. A rule for the data of TCP over IPv4 belongs above.
+    'meta nfproto ipv4 tcp flags & syn == 0 accept',
     // IPv6 neighbours find each other with link-local addresses, or without one.
     'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
     // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
@@ -360,8 +364,6 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
     'iifname "lo" ip daddr 127.0.0.0/8 udp sport 67 udp dport 68 drop',
     // A container can't become the router of the machine.
     'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
-    // Some versions of Docker let containers send to the loopback addresses of the machine.
-    'iifname @bridges ip daddr 127.0.0.0/8 drop',
     ...(range === undefined
       ? []
       : queryLimits(

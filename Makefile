@@ -106,6 +106,7 @@ demo-cluster: setup build ## Run the demo on three nodes, with a 3-member etcd, 
 	node e2e/demo/cluster.ts
 
 bench: setup build ## Compare with other products; print a table and write bench/out/
+	@e2e/setup.sh bench-mesh
 	node bench/main.ts
 
 bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel and Caddy; BENCH='--help' lists the options

@@ -74,7 +74,7 @@ class Comparison {
   }
 }
 
-const figure = (name: string, unit: string, { chainfire, etcd }: Readings, target: Figure['target']): Figure => ({
+const figure = (name: string, unit: string, { chainfire, etcd }: Readings, target: NonNullable<Figure['target']>): Figure => ({
   name,
   value: chainfire,
   unit,

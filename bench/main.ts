@@ -4,10 +4,11 @@ import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
 import { identity } from './certificates/identity.ts';
-import { localCalls } from './local-calls.ts';
+import { localCalls } from './calls/local.ts';
 import { memory } from './memory.ts';
 import { parsing } from './parsing.ts';
 import { planning } from './planning.ts';
+import { remoteCalls } from './calls/remote.ts';
 import { type Figure, report } from './report.ts';
 import { revocation } from './certificates/revocation.ts';
 import { rolling } from './rolling.ts';
@@ -28,6 +29,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   rolling,
   revocation,
   'local-calls': localCalls,
+  'remote-calls': remoteCalls,
 };
 
 const asked = process.argv.slice(2).filter((argument) => argument !== '--trace');

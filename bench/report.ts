@@ -11,7 +11,8 @@ export interface Figure {
   peerValue: number;
   /** Whether the target applies to the ratio to the peer or to the value itself. */
   compared: 'ratio' | 'value';
-  target: { at_most: number } | { at_least: number };
+  /** Absent if the figure only informs. */
+  target?: { at_most: number } | { at_least: number };
 }
 
 interface Row {
@@ -21,8 +22,8 @@ interface Row {
   peer: string;
   peer_value: number;
   ratio: number;
-  target: string;
-  met: boolean;
+  target?: string;
+  met?: boolean;
 }
 
 export function median(values: readonly number[]): number {
@@ -34,21 +35,15 @@ export function median(values: readonly number[]): number {
 }
 
 function rowOf(figure: Figure): Row {
-  const ratio = figure.value / figure.peerValue;
-  const compared = figure.compared === 'ratio' ? ratio : figure.value;
-  const atMost = 'at_most' in figure.target;
-  const limit = 'at_most' in figure.target ? figure.target.at_most : figure.target.at_least;
-  const what = figure.compared === 'ratio' ? `${limit} × ${figure.peer}` : `${limit} ${figure.unit}`;
-  return {
-    name: figure.name,
-    value: round(figure.value),
-    unit: figure.unit,
-    peer: figure.peer,
-    peer_value: round(figure.peerValue),
-    ratio: round(ratio),
-    target: `${atMost ? '≤' : '≥'} ${what}`,
-    met: atMost ? compared <= limit : compared >= limit,
-  };
+  const { name, peer, peerValue, target, unit, value } = figure;
+  const ratio = value / peerValue;
+  const row = { name, value: round(value), unit, peer, peer_value: round(peerValue), ratio: round(ratio) };
+  if (!target) return row;
+  const compared = figure.compared === 'ratio' ? ratio : value;
+  const atMost = 'at_most' in target;
+  const limit = atMost ? target.at_most : target.at_least;
+  const what = figure.compared === 'ratio' ? `${limit} × ${peer}` : `${limit} ${unit}`;
+  return { ...row, target: `${atMost ? '≤' : '≥'} ${what}`, met: atMost ? compared <= limit : compared >= limit };
 }
 
 export function round(value: number): number {
@@ -71,10 +66,9 @@ export function report(name: string, figures: readonly Figure[]): void {
     r.name,
     `${r.value} ${r.unit}`,
     r.peer,
-    `${r.peer_value} ${r.unit}`,
-    String(r.ratio),
-    r.target,
-    r.met ? 'yes' : 'NO',
+    Number.isNaN(r.peer_value) ? '' : `${r.peer_value} ${r.unit}`,
+    Number.isFinite(r.ratio) ? String(r.ratio) : '',
+    ...(r.target === undefined ? [] : [r.target, r.met ? 'yes' : 'NO']),
   ]);
   printTable(name, [header, ...cells]);
 }

@@ -1,12 +1,15 @@
-// A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, on one engine, one after the other.
-// Swarm has no readiness probe and no drain, which favours Swarm.
+// A rolling update of 20 replicas by PhotonCloud and by Docker Swarm: start-first, five at a time, as one node each on one engine, in turn.
+// A container calls the service by name meanwhile. Swarm has no readiness probe and no proxy, which favours Swarm.
+import { setTimeout as sleep } from 'node:timers/promises';
 import Docker from 'dockerode';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
-import { benchImage, ensureImages } from '#e2e/harness/images.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { addNodes, withoutProxy } from './convergence.ts';
 import { type Figure, median } from './report.ts';
+import { swarmLack } from './swarm.ts';
 
 const rounds = 3;
 const replicas = 20;
@@ -14,110 +17,171 @@ const parallelism = 5;
 const memoryBytes = 67_108_864;
 const label = 'photoncloud.bench';
 
+/** Twenty requests a second, each on a new connection. None waits for the previous one. */
+const request = '/busybox timeout 2 /busybox wget -q -O /dev/null http://bench:8080/healthz 2>&1 && echo answered || echo failed';
+const callerCommand = ['/busybox', 'sh', '-c', `while :; do (${request}) & /busybox usleep 50000; done`];
+
+/** Runs the service `bench` and its caller. */
+interface Product {
+  /** Has the caller's container. */
+  callerLabel: string;
+  start(): Promise<void>;
+  /** Resolves once no container of the previous revision runs. */
+  update(): Promise<void>;
+  remove(): Promise<void>;
+}
+
+interface Update {
+  seconds: number;
+  answered: number;
+  failed: number;
+}
+
 export async function rolling(): Promise<Figure[]> {
   // Swarm mode refuses an engine with live restore.
   const engine = await startPrivateDocker({ liveRestore: false });
   try {
-    await ensureImages(engine);
+    await ensureBenchImage(engine);
     const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
-    await docker.swarmInit({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' });
-    const cluster = await startCluster({ name: 'rolling', nodes: 3, docker: withoutProxy(engine), caddy: false });
-    const ours: number[] = [];
-    const peers: number[] = [];
+    const cluster = await startCluster({ name: 'rolling', nodes: 1, docker: withoutProxy(engine), caddy: false });
     try {
       await addNodes(cluster);
-      for (let round = 0; round < rounds; round++) {
-        const both = [async () => ours.push(await update(cluster, round)), async () => peers.push(await swarmUpdate(docker))];
-        for (const one of round % 2 === 0 ? both : both.toReversed()) await one();
-        process.stderr.write(`rolling round ${round + 1}: ${ours.at(-1)?.toFixed(1)} s, swarm ${peers.at(-1)?.toFixed(1)} s\n`);
-      }
+      return await compare(cluster, docker);
     } finally {
       await cluster.stop();
     }
-    const name = `rolling update of ${replicas} replicas, ${parallelism} at a time`;
-    return [
-      {
-        name,
-        value: median(ours),
-        unit: 's',
-        peer: 'docker swarm',
-        peerValue: median(peers),
-        compared: 'ratio',
-        target: { at_most: 1 },
-      },
-    ];
   } finally {
     await engine.stop();
   }
 }
 
-/** Seconds from `apply` until the rollout is complete and no instance of the previous revision is left. */
-async function update(cluster: Cluster, round: number): Promise<number> {
-  const service = (version: number): string =>
-    JSON.stringify({
-      kind: 'Service',
-      name: 'bench',
-      protocol: 'http',
-      ports: { http: 8080 },
-      replicas,
-      run: { driver: 'docker', image: benchImage, env: { VERSION: String(version) }, stop_timeout_s: 0 },
-      resources: { memory_bytes: memoryBytes },
-      health: { type: 'http', path: '/healthz', interval_s: 1 },
-      update: { order: 'start-first', max_surge: parallelism, max_unavailable: 0 },
-    });
-  const apply = async (version: number): Promise<void> => {
-    const out = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], service(version));
-    if (out.code !== 0) throw new Error(out.stdout + out.stderr);
-    await waitFor(
-      'the previous instances to be deleted',
-      async () => (await cluster.ctlJson<unknown[]>(['get', 'instance'])).length === replicas,
-      120_000,
-    );
-  };
-  await apply(2 * round);
-  const begin = performance.now();
-  await apply(2 * round + 1);
-  const taken = (performance.now() - begin) / 1000;
-  const gone = await cluster.ctl(['delete', 'service', 'bench', '--wait=120s']);
-  if (gone.code !== 0) throw new Error(gone.stderr);
-  return taken;
+async function compare(cluster: Cluster, docker: Docker): Promise<Figure[]> {
+  const lack = swarmLack();
+  const [ours, peers] = [[] as Update[], [] as Update[]];
+  const sides = [{ name: 'photoncloud', product: photonCloud(cluster), updates: ours }];
+  if (!lack) sides.push({ name: 'swarm', product: await swarm(docker), updates: peers });
+  for (let round = 0; round < rounds; round++) {
+    for (const { name, product, updates } of round % 2 === 0 ? sides : sides.toReversed()) {
+      updates.push(await measure(docker, product));
+      process.stderr.write(`rolling round ${round + 1} ${name} ${JSON.stringify(updates.at(-1))}\n`);
+    }
+  }
+  const both = (of: (updates: Update[]) => number) => ({
+    value: of(ours),
+    peer: lack ?? 'docker swarm',
+    peerValue: lack ? NaN : of(peers),
+  });
+  const seconds = both((updates) => median(updates.map((one) => one.seconds)));
+  const failed = both((updates) => updates.reduce((sum, one) => sum + one.failed, 0));
+  const name = `rolling update of ${replicas} replicas, ${parallelism} at a time`;
+  return [
+    { name, ...seconds, unit: 's', compared: 'ratio', target: { at_most: 1 } },
+    { name: `failed in ${rounds} updates`, ...failed, unit: 'requests', compared: 'value', target: { at_most: 0 } },
+  ];
 }
 
-/** Seconds until Swarm reports the update as completed. */
-async function swarmUpdate(docker: Docker): Promise<number> {
-  const spec = (version: number): object => ({
-    Name: 'bench-rolling',
-    Labels: { [label]: 'rolling' },
-    TaskTemplate: {
-      ContainerSpec: { Image: benchImage, Env: [`VERSION=${version}`], Labels: { [label]: 'rolling' }, StopGracePeriod: 0 },
-      Resources: { Limits: { MemoryBytes: memoryBytes } },
+async function measure(docker: Docker, product: Product): Promise<Update> {
+  await product.start();
+  const caller = await waitFor('the caller', async () => (await docker.listContainers({ filters: { label: [product.callerLabel] } }))[0]);
+  const results = async (): Promise<string[]> =>
+    String(await docker.getContainer(caller.Id).logs({ stdout: true })).match(/(answered|failed)$/gm) ?? [];
+  // By then, the requests that began before the service was ready have ended.
+  const before = await waitFor('steady answers', async () => {
+    const all = await results();
+    return all.length - all.lastIndexOf('failed') > 40 && all.length;
+  });
+  const begin = performance.now();
+  await product.update();
+  const seconds = (performance.now() - begin) / 1000;
+  // Requests that hang have not failed yet.
+  await sleep(2500);
+  const during = (await results()).slice(before);
+  await product.remove();
+  await waitFor('the containers to be removed', async () => (await docker.listContainers({ all: true })).length === 0);
+  const failed = during.filter((result) => result === 'failed').length;
+  return { seconds, answered: during.length - failed, failed };
+}
+
+/** The pauses of `waitFor` grow, and would count as time of the update. */
+async function poll(isDone: () => Promise<boolean>): Promise<void> {
+  const timeout = AbortSignal.timeout(300_000);
+  while (!(await isDone())) await sleep(50, undefined, { signal: timeout });
+}
+
+function photonCloud(cluster: Cluster): Product {
+  const run = { driver: 'docker', image: benchImage, stop_timeout_s: 0 };
+  const service = (version: number): object => ({
+    kind: 'Service',
+    name: 'bench',
+    protocol: 'http',
+    ports: { http: 8080 },
+    replicas,
+    run: { ...run, env: { VERSION: String(version) } },
+    resources: { memory_bytes: memoryBytes },
+    health: { type: 'http', path: '/healthz', interval_s: 1 },
+    update: { order: 'start-first', max_surge: parallelism, max_unavailable: 0 },
+  });
+  const caller = {
+    kind: 'Service',
+    name: 'caller',
+    protocol: 'tcp',
+    ports: {},
+    run: { ...run, command: callerCommand },
+    health: { type: 'none' },
+  };
+  const ctl = async (args: string[], record?: object): Promise<void> => {
+    const out = await cluster.ctl([...args, '--wait=300s'], JSON.stringify(record));
+    if (out.code !== 0) throw new Error(out.stdout + out.stderr);
+  };
+  return {
+    callerLabel: 'photoncloud.service=caller',
+    start: async () => {
+      for (const record of [service(1), caller]) await ctl(['apply', '-f', '-'], record);
     },
-    Mode: { Replicated: { Replicas: replicas } },
+    update: async () => {
+      await ctl(['apply', '-f', '-'], service(2));
+      await poll(async () => (await readStore(cluster, 'instances/bench/')).records.size === replicas);
+    },
+    remove: async () => {
+      for (const name of ['caller', 'bench']) await ctl(['delete', 'service', name]);
+    },
+  };
+}
+
+async function swarm(docker: Docker): Promise<Product> {
+  await docker.swarmInit({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' });
+  // A service has a name only on an overlay network.
+  await docker.createNetwork({ Name: 'bench', Driver: 'overlay' });
+  const spec = (name: string, count: number, container: object): object => ({
+    Name: name,
+    TaskTemplate: {
+      ContainerSpec: { Image: benchImage, Labels: { [label]: name }, StopGracePeriod: 0, ...container },
+      Resources: { Limits: { MemoryBytes: memoryBytes } },
+      Networks: [{ Target: 'bench' }],
+    },
+    Mode: { Replicated: { Replicas: count } },
+    EndpointSpec: { Mode: 'dnsrr' },
     // Swarm regards a task as updated after it has run for Monitor, which is set to the minimum.
     UpdateConfig: { Parallelism: parallelism, Order: 'start-first', Monitor: 1_000_000, Delay: 0 },
   });
-  const containers = async (status?: string): Promise<number> =>
-    (
-      await docker.listContainers({
-        all: status === undefined,
-        filters: { label: [`${label}=rolling`], ...(status !== undefined && { status: [status] }) },
-      })
-    ).length;
-  const { id } = await docker.createService(spec(1));
-  const service = docker.getService(id);
-  await waitFor('swarm to converge', async () => (await containers('running')) >= replicas, 300_000);
-  const begin = performance.now();
-  const { Version } = (await service.inspect()) as { Version: { Index: number } };
-  await service.update({ version: Version.Index, ...spec(2) });
-  await waitFor(
-    'swarm to update',
-    async () =>
-      ((await service.inspect()) as { UpdateStatus?: { State: string } }).UpdateStatus?.State === 'completed' &&
-      (await containers('running')) === replicas,
-    300_000,
-  );
-  const taken = (performance.now() - begin) / 1000;
-  await service.remove();
-  await waitFor('swarm to clean up', async () => (await containers()) === 0, 300_000);
-  return taken;
+  const version = (number: number): object => spec('bench', replicas, { Env: [`VERSION=${number}`] });
+  const allRun = async (): Promise<boolean> =>
+    (await docker.listContainers({ filters: { label: [`${label}=bench`] } })).length === replicas;
+  const service = docker.getService('bench');
+  const inspect = () => service.inspect() as Promise<{ Version: { Index: number }; UpdateStatus?: { State: string } }>;
+  return {
+    callerLabel: `${label}=caller`,
+    start: async () => {
+      await docker.createService(version(1));
+      await waitFor('swarm to converge', allRun);
+      await docker.createService(spec('caller', 1, { Command: callerCommand }));
+    },
+    update: async () => {
+      await service.update({ version: (await inspect()).Version.Index, ...version(2) });
+      await poll(async () => (await inspect()).UpdateStatus?.State === 'completed' && allRun());
+    },
+    remove: async () => {
+      for (const name of ['caller', 'bench']) await docker.getService(name).remove();
+    },
+  };
 }

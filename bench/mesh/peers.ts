@@ -23,12 +23,11 @@ interface Peer {
 }
 
 /** Plaintext HTTP/2 can't be negotiated, so that both sides are configured for it. */
-function haproxy(path: Path): Pick<Peer, 'config' | 'args' | 'path' | 'command' | 'package'> {
+export function haproxyConfig(path: Path, { side, from, to, identity }: Hop, { bind = '127.0.0.1', next = '127.0.0.1' } = {}): string {
   const mode = path === 'tcp' ? 'tcp' : 'http';
   const [known, chosen] = path === 'grpc' ? ['proto h2', 'alpn h2'] : ['', ''];
-  const config = ({ side, from, to, identity }: Hop): string => {
-    const tls = `ssl verify required ca-file ${identity.bundle} crt ${identity.combined} ssl-min-ver TLSv1.3`;
-    return `
+  const tls = `ssl verify required ca-file ${identity.bundle} crt ${identity.combined} ssl-min-ver TLSv1.3`;
+  return `
 global
   nbthread 1
   maxconn 9000
@@ -39,10 +38,12 @@ defaults
   timeout server 1h
   ${mode === 'http' ? 'http-reuse always' : ''}
 listen ${side}
-  bind 127.0.0.1:${from} ${side === 'far' ? `${tls} no-tls-tickets ${chosen}` : known}
-  server next 127.0.0.1:${to} ${side === 'near' ? `${tls} no-ssl-reuse ${chosen}` : known}\n`;
-  };
-  return { path, command: 'haproxy', package: 'haproxy', config, args: (file) => ['-db', '-f', file] };
+  bind ${bind}:${from} ${side === 'far' ? `${tls} no-tls-tickets ${chosen}` : known}
+  server next ${next}:${to} ${side === 'near' ? `${tls} no-ssl-reuse ${chosen}` : known}\n`;
+}
+
+function haproxy(path: Path): Peer {
+  return { path, command: 'haproxy', package: 'haproxy', config: (hop) => haproxyConfig(path, hop), args: (file) => ['-db', '-f', file] };
 }
 
 function stunnel({ side, from, to, identity }: Hop): string {

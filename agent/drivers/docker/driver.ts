@@ -3,6 +3,7 @@ import { pathsOf } from '#agent/config.ts';
 import type { Driver, DriverContext } from '#agent/drivers/driver.ts';
 import { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { Archives } from '#agent/state/archives.ts';
+import { harmlessFiles } from '#plan/access/host-access.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { DebugContainers } from './debug.ts';
 import { createDockerEngine } from './engine.ts';
@@ -25,6 +26,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     networkPool: docker.network_pool,
     networkPrefix: docker.network_prefix,
     filesDirectory: pathsOf(config.data_dir).files,
+    sharedFiles: [pathsOf(config.data_dir).resolvConf, ...harmlessFiles],
     archives: new Archives(pathsOf(config.data_dir).archives),
     ceiling: config.policy.host_access,
     pullGuard,

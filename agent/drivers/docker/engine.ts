@@ -32,6 +32,7 @@ import { readEnvFile } from '#agent/drivers/env-file.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
+import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/shared/subnet.ts';
@@ -48,6 +49,8 @@ export interface DockerOptions {
   networkPrefix: number;
   /** For the content of `run.files`. */
   filesDirectory: string;
+  /** Files that containers of all services may mount. */
+  sharedFiles?: readonly string[];
   /** For volumes with `content`. */
   archives?: Archives;
   ceiling?: Ceiling;
@@ -167,6 +170,7 @@ class DockerEngine implements ContainerEngine {
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
     this.#targets = new MountTargets(this.#ask, this.#mounts, options.filesDirectory);
+    void holdOpen(options.sharedFiles ?? []);
   }
 
   async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
@@ -366,6 +370,7 @@ class DockerEngine implements ContainerEngine {
   }
 
   async #startInTurn(id: string, found: Docker.ContainerInspectInfo): Promise<void> {
+    await holdOpen(this.#options.sharedFiles ?? []);
     const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {

@@ -14,6 +14,7 @@ import { resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
+import { isLayerInUse } from './pins.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 
 interface Mount extends TargetMount {
@@ -42,7 +43,7 @@ export class MountTargets {
     this.#filesDirectory = filesDirectory;
   }
 
-  /** Calls `start` if runc can start this container safely. Its pins must exist. Throws `process_failed`. */
+  /** Calls `start` if runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
   async forStart(found: Docker.ContainerInspectInfo, start: () => Promise<void>): Promise<void> {
     const mounts = this.#mountsOf(found);
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
@@ -87,21 +88,27 @@ export class MountTargets {
   }
 
   async #check(found: Docker.ContainerInspectInfo, mounts: Mount[]): Promise<void> {
-    const problem = await this.#problemOf(found, mounts).catch((error: Error) => `the agent can't check its mounts: ${error.message}`);
-    if (problem === undefined) return;
     // Asked each time, so that an update of runc needs no restart.
     const answer = await this.#docker.version().catch((error: unknown) => Promise.reject(engineError(error, 'read the version of runc')));
     const version = runcVersionOf(answer);
     if (isRuncFixed(version)) return;
+    const { LowerDir: lower, UpperDir: upper } = (found.GraphDriver?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
+    const layers = lower && upper ? [upper, ...lower.split(':')] : [];
+    // Through such a file, the other container could put a link at a target after the check.
+    if (upper && layers[1] && (await isLayerInUse(upper, layers[1])))
+      throw new PhotonError('unit_broken', `could not start the container safely with runc ${version}: another one keeps its files open`);
+    const problem = await this.#problemOf(found.Id, layers, mounts).catch(
+      (error: Error) => `the agent can't check its mounts: ${error.message}`,
+    );
+    if (problem === undefined) return;
     throw new PhotonError('process_failed', `could not start the container safely with runc ${version}: ${problem}`, {
       next: `Change the mounts or the image, or ${adviceOn('runc_old')}`,
     });
   }
 
-  async #problemOf({ GraphDriver: storage, Id: id }: Docker.ContainerInspectInfo, mounts: Mount[]): Promise<string | undefined> {
-    const { LowerDir: lower, UpperDir: upper } = (storage?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
-    if (!lower || !upper) throw new Error('Docker does not use the storage driver overlay2');
-    return this.#mounts.withLayers(id, [upper, ...lower.split(':')], (root) =>
+  async #problemOf(id: string, layers: readonly string[], mounts: Mount[]): Promise<string | undefined> {
+    if (layers.length === 0) throw new Error('Docker does not use the storage driver overlay2');
+    return this.#mounts.withLayers(id, layers, (root) =>
       targetProblem(mounts, {
         linkAt: async (mount, path) => {
           const directory = mount ? mount.source : root;

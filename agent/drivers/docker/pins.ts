@@ -74,6 +74,16 @@ export async function withLayers<T>(name: string, layers: readonly string[], use
   }
 }
 
+/**
+ * Whether an overlay with this top layer still exists. One that Docker has unmounted does, while any process keeps a file of it open.
+ * With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So nothing is mounted. Needs root.
+ */
+export async function isLayerInUse(upper: string, lower: string): Promise<boolean> {
+  const options = `index=on,lowerdir=${lower},upperdir=${upper},workdir=/proc`;
+  const { error } = await runTool('mount', ['--no-mtab', '--types', 'overlay', '--options', options, 'photoncloud', lower]);
+  return /busy|already mounted|in-use/i.test(error);
+}
+
 async function unmount(directory: string): Promise<void> {
   const found = await stat(directory).catch(() => undefined);
   if (!found) return;

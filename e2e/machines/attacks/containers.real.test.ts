@@ -12,7 +12,7 @@ import { type InstalledCluster, installCluster, type Person } from '#e2e/machine
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, quote } from '#e2e/machines/machine.ts';
 import { call, instances, type Manifest, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { claimFrames, type Link, type Opening, openingFrame, routerFrame } from './frames.ts';
+import { claimFrames, type Link, type Opening, openingFrame, refusalFrame, routerFrame } from './frames.ts';
 
 const image = 'localhost/frames:1';
 const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';
@@ -43,13 +43,16 @@ before(async () => {
   machine = cluster.first;
   deployer = await cluster.addPerson('deployer');
   const dir = await ownDirectory('run');
-  await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, 'frames'), join(import.meta.dirname, 'frames.c')]);
-  await machine.write('/root/image/bin/frames', await readFile(join(dir, 'frames')), 0o755);
+  for (const name of ['frames', 'lease']) {
+    await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, name), join(import.meta.dirname, `${name}.c`)]);
+    await machine.write(`/root/image/bin/${name}`, await readFile(join(dir, name)), 0o755);
+  }
   await rm(dir, { recursive: true });
   await machine.write('/root/image/www/cgi-bin/caller', caller, 0o755);
   await machine.write('/root/image/Dockerfile', `FROM ${busyboxImage}\nCOPY . /\n`);
   await machine.must(`docker build -t ${image} /root/image`);
-  await deployer.apply([web('shop', 8080, { ipv6: true }), web('thief', 8080, { ipv6: true })]);
+  const volumes = [{ source: '/etc/localtime', target: '/zone', read_only: true }];
+  await deployer.apply([web('shop', 8080, { ipv6: true }), web('thief', 8080, { ipv6: true, volumes })]);
   await Promise.all(['shop', 'thief'].map((name) => readyInstances(cluster, name, 1)));
   await waitFor(
     'the IPv6 addresses of the bridges',
@@ -190,6 +193,67 @@ describe('a confined container', () => {
     assert.equal(await advertise(), '');
     assert.match(await withoutTable(advertise), /via fe80::66/);
     await machine.must('ip -6 route flush default');
+  });
+
+  test('neither a link-local address of the bridge nor an IPv4 source in IPv6 leads a frame around the rules', async () => {
+    const [thief, shop] = await Promise.all([networkOf('thief'), networkOf('shop')]);
+    const around = { ...thief.link, to: '01:80:c2:00:00:0e' };
+    const frames: [Link, string, string][] = [
+      [around, shop.IPAddress, machine.ip],
+      [around, shop.GlobalIPv6Address, 'ff02::1'],
+      [thief.link, thief.IPAddress, machine.ip],
+    ];
+    await machine.must(`echo 0 | tee /proc/sys/net/ipv4/conf/{all,veth*}/rp_filter
+      nft 'table inet around { set ports { type inet_service; flags dynamic; }
+        chain input { type filter hook input priority 200; udp dport 7000 add @ports { udp sport }; }; }'
+      ip netns add near; ip link add eth-near type veth peer eth0 netns near; ip link set eth-near up; ip -n near link set eth0 up`);
+    const arriving = async (first: number): Promise<number[]> => {
+      // Docker's proxy would carry the answer to ::1.
+      const mapped = { protocol: 'udp', source: '::ffff:0:0', target: 'ff02::1', port: 7000 } as const;
+      await machine.must(
+        `ip netns exec near /root/image/bin/frames ${openingFrame({ ...around, to: '33:33:00:00:00:01' }, mapped, first)}`,
+      );
+      await send(
+        frames.map(([link, source, target], at) => openingFrame(link, { protocol: 'udp', source, target, port: 7000 }, first + 1 + at)),
+      );
+      return waitFor('the last frame', async () => {
+        const ports = (await machine.must('nft list set inet around ports')).match(/\d+/g)?.map((port) => Number(port) - first) ?? [];
+        return ports.includes(frames.length) && [0, 1, 2, 3].filter((at) => ports.includes(at));
+      });
+    };
+    assert.deepEqual(await arriving(1000), [3]);
+    assert.deepEqual(await withoutTable(() => arriving(2000)), [0, 1, 2, 3]);
+  });
+
+  test('on an internal network, it sends nothing out in an ICMP error', async () => {
+    await deployer.apply([web('closed', 8080, { internal: true })]);
+    await readyInstances(cluster, 'closed', 1);
+    const flow = { protocol: 'udp', source: '192.0.2.2', target: '192.0.2.1', port: 7999 } as const;
+    await machine.must(`ip netns add far; ip link add eth-far type veth peer eth0 netns far
+      ip address add ${flow.target}/30 dev eth-far; ip link set eth-far up; ip -n far address add ${flow.source}/30 dev eth0; ip -n far link set eth0 up
+      ip netns exec far nft 'table inet seen { chain in { type filter hook prerouting priority raw; icmp type destination-unreachable counter; }; }'
+      nft 'table inet quiet { chain output { type filter hook output priority 0; ip daddr ${flow.source} drop; }; }'
+      ip netns exec far node -e "const s = require('dgram').createSocket('udp4'); s.bind(5555, () => s.send('x', ${flow.port}, '${flow.target}', () => s.close()))"`);
+    for (const service of ['closed', 'thief']) {
+      const { IPAddress: source, link } = await networkOf(service);
+      await machine.must(`docker exec ${idOf(service)} frames ${refusalFrame(link, source, flow, 5555)}`);
+    }
+    const arrived = async () => /packets ([1-9]\d*)/.exec(await machine.must('ip netns exec far nft list table inet seen'))?.[1];
+    assert.equal(await waitFor('the error of the other container', arrived), '1');
+  });
+
+  test('over IPv6, it reaches no container that the cluster did not start', async () => {
+    await machine.must(`docker network create --ipv6 --subnet fd00:dead::/64 foreign
+      docker run -d --name foreign --network foreign --ip6 fd00:dead::5 --entrypoint httpd ${image} -f -p 8080 -h /www`);
+    const url = 'http://[fd00:dead::5]:8080/healthz';
+    await waitFor('the container', () => machine.must(`curl -sSg '${url}'`));
+    assert.match((await inside('thief', `wget -qO- '${url}'`)).stderr, /refused/);
+    assert.equal((await withoutTable(() => inside('thief', `wget -qO- '${url}'`))).stdout, 'ok\n');
+    await machine.must('docker rm -f foreign');
+  });
+
+  test('it blocks no reader of a file that it shares with the machine or with other services', async () => {
+    assert.equal((await inside('thief', 'lease /etc/resolv.conf /zone /etc/hostname')).stdout, '/etc/hostname\n');
   });
 
   test('a device that it creates opens neither there, nor for a process of the same deployer', async () => {

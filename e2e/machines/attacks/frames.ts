@@ -10,7 +10,7 @@ export interface Link {
 
 const words = (...values: number[]): Buffer => Buffer.from(values.flatMap((value) => [value >> 8, value & 255]));
 const mac = (text: string): Buffer => Buffer.from(text.replaceAll(':', ''), 'hex');
-const protocols = { tcp: 6, udp: 17, icmpv6: 58 };
+const protocols = { icmp: 1, tcp: 6, udp: 17, icmpv6: 58 };
 
 function addressOf(text: string): Buffer {
   if (!text.includes(':')) return Buffer.from(text.split('.').map(Number));
@@ -38,7 +38,7 @@ interface Addresses {
 
 function packet(link: Link, { source, target }: Addresses, protocol: number, content: Buffer, checksumAt: number): string {
   const ends = [addressOf(source), addressOf(target)];
-  withChecksum(content, checksumAt, [...ends, words(protocol, content.length)]);
+  withChecksum(content, checksumAt, protocol === protocols.icmp ? [] : [...ends, words(protocol, content.length)]);
   if (source.includes(':')) return frame(link, 0x86dd, words(0x6000, 0, content.length, (protocol << 8) | 255), ...ends, content);
   const head = Buffer.concat([words(0x4500, 20 + content.length, 0, 0, (64 << 8) | protocol, 0), ...ends]);
   return frame(link, 0x0800, withChecksum(head, 10), content);
@@ -72,4 +72,10 @@ export function claimFrames(link: Link, ends: Addresses): string[] {
 /** A frame that offers `fe80::66` as the default router. */
 export function routerFrame(link: Link): string {
   return packet(link, { source: 'fe80::66', target: 'ff02::1' }, protocols.icmpv6, words(134 << 8, 0, 0, 1800, 0, 0, 0, 0), 2);
+}
+
+/** A frame from `source` that reports to the sender of a datagram that its port is closed. */
+export function refusalFrame(link: Link, source: string, datagram: Opening, sourcePort: number): string {
+  const quoted = Buffer.from(openingFrame(link, datagram, sourcePort), 'hex').subarray(14);
+  return packet(link, { source, target: datagram.source }, protocols.icmp, Buffer.concat([words(0x0303, 0, 0, 0), quoted]), 2);
 }

@@ -255,6 +255,32 @@ test('with an old runc, no mount goes into a volume that a joiner may hold open'
   await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
 });
 
+test('with an old runc, a container whose files another one keeps open is replaced, and any other is restarted', async () => {
+  const inPod = (name: string, script: string, run: Manifest): Manifest => ({ ...scripted(name, script, run), stack: 'duo' });
+  const volumes = [{ source: 'duo', target: '/app' }];
+  const holder = inPod('duo-holder', 'exec 7</proc/1/root; echo runs; echo end', { join: { service: 'duo-main', pid: true } });
+  await deployer.apply([inPod('duo-main', 'echo runs; echo end', { volumes })]);
+  await printed('duo-main');
+  const restarted = async (): Promise<boolean> => {
+    const state = (): Promise<string> => machine.must(`docker inspect -f '{{.Id}} {{.State.Pid}}' ${containersOf('duo-main')}`);
+    const [id = '', pid] = (await state()).trim().split(' ');
+    await machine.must(`docker kill ${id}`);
+    const [next] = await waitFor('the next start', async () => {
+      const now = (await state()).trim().split(' ');
+      return ![pid, '0'].includes(now[1]) && now;
+    });
+    return next === id;
+  };
+  assert.equal(await restarted(), true);
+  await deployer.apply([holder]);
+  await printed('duo-holder');
+  // The holder ends with its target, but could pass the directory on to any container with a common volume.
+  await machine.must(
+    `systemd-run sh -c "exec sleep 9999 7</proc/$(docker inspect -f '{{.State.Pid}}' ${containersOf('duo-holder')})/fd/7"`,
+  );
+  assert.equal(await restarted(), false);
+});
+
 test('doctor warns about an old runc', async () => {
   const { stdout } = await machine.run('photoncloud-ctl doctor machine');
   assert.match(stdout, /^WARN {2}runc +runc 1\.1\.5.*\n.*update runc/m);

@@ -10,6 +10,7 @@ import { isConfined } from '#plan/node/process-users.ts';
 import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import { askerRules, misledAnswerRule, ownAnswerRule, queryRules, zoneRules } from './dns-answers.ts';
 import { cgroupPrefixOf, inCgroup } from './host-network.ts';
+import { toLocalBridge } from './rules.ts';
 import type { Cgroup, PacketFilterSnapshot } from './view.ts';
 import { hostPort, localAddress, needsMesh } from '#plan/node/service-addresses.ts';
 import { isConfigured, takenAddresses } from '#plan/node/new-ports.ts';
@@ -93,8 +94,7 @@ export function confinedText(snapshot: NodeSnapshot, packetFilter: PacketFilterS
 
 /** For the packets of confined processes. `ports`: conditions for their connections to sidecars. */
 function sendRules({ range, view }: PacketFilterSnapshot, services: readonly ConfinedService[], ports: readonly string[]): string[] {
-  const { firstClientPort = 0, uplinkBridges = [] } = view.known ? view.value : {};
-  const exceptUplinks = uplinkBridges.length === 0 ? '' : ` oifname != ${setOf(uplinkBridges.map((name) => `"${name}"`))}`;
+  const { firstClientPort = 0, uplinkBridges } = view.known ? view.value : {};
   const remember = `ct mark set ct mark | ${confinedMark}`;
   return [
     'ct state invalid drop',
@@ -103,7 +103,7 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
     // Listeners of this machine get these too.
     'fib daddr type { broadcast, multicast } reject',
     // Containers there publish their ports on loopback only, or not at all. A new bridge is closed at once, whatever its name.
-    `meta oifkind "bridge"${exceptUplinks} reject`,
+    `${toLocalBridge(uplinkBridges)} reject`,
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
     // If a socket that shares its port closes after the check of an answer, the other program gets it. Servers have lower ports.

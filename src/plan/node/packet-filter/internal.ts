@@ -10,7 +10,8 @@ export function internalRule(bridge: string): string {
 /** For a chain in the hook `forward`. `range`: the virtual addresses, if names work. */
 export function internalRules(bridges: readonly string[], range: string | undefined): string[] {
   return [
-    'ct state established,related accept',
+    // Not `related`: an ICMP error about any connection of the machine could carry data.
+    'ct state established accept',
     ...(range === undefined ? [] : [`meta nfproto ipv4 ct original ip daddr ${range} accept`]),
     ...bridges.toSorted().map(internalRule),
   ];

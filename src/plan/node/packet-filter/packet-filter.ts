@@ -280,6 +280,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     callers: range === undefined ? [] : callersOf(packetFilter.addresses, users, portOfService),
     hostServices: hostServicesOf(snapshot, packetFilter, range === undefined ? () => undefined : portOfService),
     ...(others !== undefined && { namesPort: others }),
+    uplinkBridges: (packetFilter.view.known && packetFilter.view.value.uplinkBridges) || [],
   });
 }
 

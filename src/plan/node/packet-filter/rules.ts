@@ -88,6 +88,8 @@ export interface FilterFacts {
   hostServices?: readonly HostService[];
   /** Port of the sidecar that answers processes without a service. */
   namesPort?: number;
+  /** Bridges that lead to other machines. */
+  uplinkBridges?: readonly string[];
 }
 
 /** Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user. */
@@ -346,6 +348,8 @@ function guardedPorts(range: string | undefined): string[] {
 
 function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefined): string {
   return chain('sources', 'filter hook prerouting priority raw', [
+    // A bridge does not forward such a frame: it arrives on the container's own interface, which no other rule knows.
+    'ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00 drop',
     // A container can't take the address of another service.
     'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
     // Some versions of Docker let containers send to the loopback addresses of the machine.
@@ -356,8 +360,8 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
     'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
     // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
     'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
-    // The same from a neighbour, which the container may help. No valid datagram has this source.
-    'iifname != "lo" ip6 saddr :: meta l4proto udp drop',
+    // The same from a neighbour, which the container may help. No valid datagram has these sources.
+    'iifname != "lo" ip6 saddr { ::, ::ffff:0:0/96 } meta l4proto udp drop',
     // The kernel accepts a broadcast from 0.0.0.0, and answers it on loopback too. Only clients of DHCP need that.
     'iifname != "lo" ip saddr 0.0.0.0 udp sport . udp dport != { 68 . 67 } drop',
     // A container can publish the port of DHCP servers. A real server never answers to loopback.
@@ -373,7 +377,13 @@ function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefi
   ]);
 }
 
-function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarUid = agentUid }: FilterFacts): string[] {
+/** The condition for packets to a bridge that has only containers and virtual machines of this machine. */
+export function toLocalBridge(uplinks: readonly string[] = []): string {
+  return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != { ${uplinks.map(quoted).sort().join(', ')} }`}`;
+}
+
+function isolationChains(facts: FilterFacts): string[] {
+  const { agentUid, bridges, hostServices = [], range, sidecarUid = agentUid } = facts;
   const open = 'ct state established,related accept';
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
   return [
@@ -413,6 +423,8 @@ function isolationChains({ agentUid, bridges, hostServices = [], range, sidecarU
       'oifname @bridges ct status dnat ct original ip daddr != 127.0.0.0/8 accept',
       'oifname @bridges meta nfproto ipv6 ct status dnat accept',
       'oifname @bridges drop',
+      // Before version 27, Docker separates its networks only for IPv4.
+      `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(facts.uplinkBridges)} reject`,
     ]),
     chain('chosen_ports', 'filter hook output priority mangle', chosenPortRules(sidecarUid, trustedUsers)),
     chain('output', 'filter hook output priority -1', [

@@ -238,6 +238,7 @@ test('a deployer joins no namespace of a granted service, and gets no file of th
     /its own \/etc\/hosts/.test((await deployer.ctl(['why', 'pod-writer'])).stdout),
   );
   assert.equal(await containersOf('pod-writer'), '');
+  assert.match(await must(cluster.admin.ctl(['run', 'pod-spy', '--entrypoint', 'cat', '--', '/proc/1/cmdline'])), /sleep.9999/);
 
   const granted = inStack('pod-main', { volumes: [{ source: '/srv/vault', target: '/vault', read_only: true }] });
   const refused = await cluster.admin.tryApply([granted], allow);

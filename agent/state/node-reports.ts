@@ -1,6 +1,7 @@
 // Offers each pass to the reporter, with the facts and conditions of the node.
 // Guarantees: offers nothing unless the store is trusted.
-import type { ClusterMeta, Node, NodeReport } from '#model/generated.ts';
+import { parseEntry } from '#model/entry.ts';
+import type { Node, NodeReport } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
@@ -77,8 +78,8 @@ export class NodeReports implements Part {
     const problem = addressProblem(address);
     if (problem) conditions.push(problem);
     conditions.push(...this.#options.conditions());
-    const { epoch = 0 } = JSON.parse(reading.meta?.value ?? '{}') as Partial<ClusterMeta>;
-    const volumes = await this.#listVolumes(work, epoch);
+    const meta = reading.meta && parseEntry(snapshot.clusterId, reading.meta);
+    const volumes = await this.#listVolumes(work, (meta?.ok && meta.kind === 'cluster' && meta.entry.record.epoch) || 0);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
     // Until the engine has answered, the record stays as it is.
     const images = pushed?.ids() ?? node.images ?? [];

@@ -64,6 +64,12 @@ test('the limits of a container and of its output are in the request, and its ou
   assert.deepEqual(hostOf({})?.LogConfig?.Config, { 'max-size': '16m', 'max-file': '2' });
 });
 
+test("a shell beside an app can't write the resolv.conf of all containers", () => {
+  const app = { Config: { User: '' }, HostConfig: bodyOf({ resolvConf: '/resolv.conf' }).HostConfig ?? {} };
+  const { HostConfig: host } = debugContainerBody({ clusterId: 'c', nodeId: 'n', image: 'shell', target: 'id', app });
+  assert.deepEqual(host?.Mounts, [{ Type: 'bind', Source: '/resolv.conf', Target: '/etc/resolv.conf', ReadOnly: true }]);
+});
+
 test('each published port of an app has its own binding', () => {
   const publish = { addr: '127.0.0.1', port: 20_001, containerPort: 80 };
   const extra = { addr: '127.0.0.1', port: 8443, containerPort: 443 };

@@ -135,6 +135,11 @@ test('a service can mount its own /etc/resolv.conf', () => {
       assert.equal(specOf({ text: current }, run)?.resolvConf, undefined);
 });
 
+test('a container that may change its network gets a file of its own, which it can write', () => {
+  const spec = specOf({ text: current }, { sandbox: { cap_add: ['NET_ADMIN'] } });
+  assert.deepEqual([spec?.dns, spec?.resolvConf], [['10.211.0.1'], undefined]);
+});
+
 test('a stopped container with the file of another data directory is replaced; a running one, and one without the file, stay', () => {
   const kinds = (change: Partial<Unit>, run: Run = {}): string[] => {
     const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];

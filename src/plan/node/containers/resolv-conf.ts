@@ -103,9 +103,9 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }
 
-/** Whether Docker must write the file, and pass queries on, because the service has DNS settings of its own. */
-function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [] }: Run): boolean {
-  return [...dns, ...options, ...search].length > 0;
+/** Whether Docker must write the file, and pass queries on: the service has DNS settings of its own, or may write some, as VPN clients do. */
+function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
+  return [...dns, ...options, ...search].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true);
 }
 
 /** Whether the service mounts its own /etc/resolv.conf. */

@@ -8,7 +8,7 @@ import { conditionsOf } from '#plan/node/report.ts';
 import type { KeyWait, NodeAction, NodeSnapshot } from '#plan/node/snapshot.ts';
 import { assignment, network, nodeState, unit } from '#plan/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/shared/unit.ts';
-import { planResolvConf, resolvConfKey, resolvConfOf } from './resolv-conf.ts';
+import { dnsOf, planResolvConf, resolvConfKey, resolvConfOf } from './resolv-conf.ts';
 
 const path = '/data/resolv.conf';
 const range = '10.211.0.0/16';
@@ -136,8 +136,7 @@ test('a service can mount its own /etc/resolv.conf', () => {
 });
 
 test('a container that may change its network gets a file of its own, which it can write', () => {
-  const spec = specOf({ text: current }, { sandbox: { cap_add: ['NET_ADMIN'] } });
-  assert.deepEqual([spec?.dns, spec?.resolvConf], [['10.211.0.1'], undefined]);
+  assert.deepEqual(dnsOf(node({ text: current }), { sandbox: { cap_add: ['NET_ADMIN'] } }), { dns: ['10.211.0.1'] });
 });
 
 test('a stopped container with the file of another data directory is replaced; a running one, and one without the file, stay', () => {

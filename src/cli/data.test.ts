@@ -39,7 +39,7 @@ test('diff shows where data remains after a scale-down or a volume change, and w
   assert.match(await notesOn({ run: other }), /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/);
   assert.match(
     await notesOn({}, { deployed: false }),
-    /its previous data is used again: db\/0 on n1; to start without it, first run: photoncloud-ctl volume release SERVICE\/SLOT\n/,
+    /its previous data is used again: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
   );
   assert.equal(await notesOn({ replicas: 2 }), '');
 });
@@ -70,8 +70,11 @@ test('volume release shows that a volume which another service shares still bind
   const context = await cluster();
   const shared = { service: 'backup', slot: '0', node_id: 'n1', sources: ['db-data'], created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'backup', '0'), shared);
+  // Another replica binds nothing.
+  await putAs(context, keyOf('demo', 'volume', 'db', '1'), { ...shared, service: 'db', slot: '1' });
   await ctl(context, 'volume', 'release', 'db/0');
   assert.match(context.printed.err, /still starts there, because backup\/0 has data in the same volume\n$/);
+  await ctl(context, 'volume', 'release', 'db/1');
   await ctl(context, 'volume', 'release', 'backup/0');
   assert.match(context.printed.err, /the next instance may start elsewhere, without them\n$/);
 });

@@ -16,7 +16,7 @@ import type { Environment } from './options.ts';
 
 /** The directories of this machine, and the containers of the Docker that the environment names. */
 export function localDirectories(env: Environment): LocalDirectories {
-  return { measure, read, writers: (path) => writersOf(path, env) };
+  return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
 }
 
 /** An answer of this machine's Docker; undefined if there is none, or it is an error. */
@@ -54,6 +54,13 @@ async function* read(path: string): AsyncGenerator<Uint8Array> {
   } finally {
     tar.kill();
   }
+}
+
+function isMissing(path: string): Promise<boolean> {
+  return stat(path).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === 'ENOENT',
+  );
 }
 
 async function measure(path: string): ReturnType<LocalDirectories['measure']> {

@@ -60,6 +60,14 @@ export const networkMode: Rule = (part, scope) => {
   if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
   if (['bridge', 'default'].includes(textOf(part))) return {};
   const piece = joining(part, 'network_mode', scope);
+  const added = piece.run?.join ? wayOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
+  if (added && itemsOf(added).some((item) => /NET_ADMIN$/i.test(textOf(item))))
+    scope.report(
+      'note',
+      part,
+      'network_mode',
+      "to call other services, exclude the cluster's service_range from a VPN; see docs/compose.md",
+    );
   for (const key of piece.run ? ofOwnNetwork : []) {
     const given = scope.keys.get(key);
     if (given && itemsOf(given).some((item) => textOf(item) !== '' || fieldsOf(item).size > 0))

@@ -30,7 +30,7 @@ async function both<T>(context: TestContext, read: (service: Service) => T): Pro
 /** Deploys a stack, and records its revisions. */
 async function deploy(context: TestContext, { db = 1, web = 1, stack = 'shop' } = {}): Promise<void> {
   const file = join(directory, 'compose.yaml');
-  const needs = 'depends_on: { setup: { condition: service_completed_successfully } }';
+  const needs = 'depends_on: { setup: { condition: service_completed_successfully }, db: { condition: service_started } }';
   const lines = [
     `web: { image: "web:${web}", expose: [80], scale: 2, ${needs} }`,
     `db: { image: "db:${db}", expose: [5432] }`,
@@ -67,6 +67,8 @@ test('a stopped stack has no replicas, and gets its previous ones with start, re
   await assert.rejects(ctl(context, 'stack', 'stop', 'shop', 'web', 'cache'), /the stack shop has no service cache/);
   await assert.rejects(ctl(context, 'stack', 'stop', 'shop', 'web', 'setup'), /is a job/);
   assert.deepEqual(await both(context, replicasOf), [0, 2]);
+  await ctl(context, 'stack', 'start', 'shop', 'web');
+  assert.deepEqual(await both(context, replicasOf), [1, 2], 'web depends on db');
 });
 
 test('if one rollout of a stack is paused, restart changes no service', async () => {

@@ -19,7 +19,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, nextStep } from '#model/reasons/advice.ts';
-import { editCommand, releaseVolumeCommand } from '#model/reasons/commands.ts';
+import { editCommand } from '#model/reasons/commands.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
@@ -95,7 +95,12 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
   const isPortless = (record: Change['base']): boolean => record !== undefined && calledProtocolOf(record as Service) === undefined;
   const portless = changed.filter(({ record }) => isPortless(record));
   for (const change of portless)
-    if (serviceOf(change).kind !== 'job' && !hasEveryPort(serviceOf(change)) && !isPortless(change.base))
+    if (
+      serviceOf(change).kind !== 'job' &&
+      !hasEveryPort(serviceOf(change)) &&
+      !serviceOf(change).run?.join?.network &&
+      !isPortless(change.base)
+    )
       change.notes.push('it has no ports, so no other service can call it');
   const hadExtraPorts = changed.some(({ base }) => ((base as Service | undefined)?.extra_ports ?? []).length > 0);
   if (portless.length === 0 && !hadExtraPorts && changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)) return;
@@ -221,7 +226,7 @@ async function remarkShared(context: OpContext, changes: readonly Change[], serv
 }
 
 /** The advice after a list of `dataOf`. */
-export const toStartWithout = `to start without it, first run: ${releaseVolumeCommand('SERVICE/SLOT')}`;
+export const toStartWithout = 'to start without it, an operator deletes its volumes: see photoncloud-ctl volume list';
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {

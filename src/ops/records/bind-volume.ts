@@ -25,7 +25,7 @@ export async function bindVolume(context: OpContext, { node, slot: id }: { slot:
   const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
   if (await readOne(context, 'volume', [service, slot]))
     throw new PhotonError('invalid_argument', `${id} is bound to a node already`, {
-      next: `To change that: photoncloud-ctl edit volume ${id}`,
+      next: `To change that, set its node_id: photoncloud-ctl edit volume ${id}`,
     });
   const volume = validated('volume', { service, slot, node_id: node, sources, created_at: timestamp(context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'volume', service, slot), expect: 0, value: encodeRecord(volume) };

@@ -39,11 +39,15 @@ async function describeFiles(context: OpContext, volume: Volume, released: Reado
   return `the files in ${volume.sources.join(', ')} stay on ${volume.node_id}; ${next}`;
 }
 
-/** Other data on the node in the same volumes, as `service/slot`, without those in `released`. */
-async function sharingWith(context: OpContext, { node_id: node, sources }: Volume, released: ReadonlySet<string>): Promise<string[]> {
+/** The data of other services on the node in the same volumes, as `service/slot`, without those in `released`. */
+async function sharingWith(
+  context: OpContext,
+  { node_id: node, service: own, sources }: Volume,
+  released: ReadonlySet<string>,
+): Promise<string[]> {
   const all = (await listKind(context, 'volume')).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
   return all
-    .filter((other) => other.node_id === node && other.sources.some((source) => sources.includes(source)))
+    .filter((other) => other.service !== own && other.node_id === node && other.sources.some((source) => sources.includes(source)))
     .map(({ service, slot }) => `${service}/${slot}`)
     .filter((name) => !released.has(name));
 }

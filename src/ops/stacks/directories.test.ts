@@ -21,6 +21,8 @@ interface From {
   /** `null`: the machine lacks it. */
   file?: ComposeBundle['files'][string] | null;
   mount?: string;
+  /** A path that this machine lacks. */
+  missing?: string;
 }
 
 const at = '2026-12-01T00:00:00Z';
@@ -39,7 +41,8 @@ async function cluster(usual: string, keys = '') {
     const files = { [`${directory}/compose.yaml`]: { kind: 'file' as const, text }, ...(file && { [`${directory}/data`]: file }) };
     const bundle = { names: ['compose.yaml'], directory, env_files: [], profiles: [], variables: {}, files };
     const measure = () => Promise.resolve({ sha256: sha256Hex(version), bytes: 1 });
-    const directories = { measure, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
+    const isMissing = (path: string) => Promise.resolve(path === from.missing);
+    const directories = { measure, isMissing, read: () => assert.fail(), writers: () => Promise.resolve(writers) };
     const input = { stack: 'shop', bundle: { ...bundle, machine_id: machine } };
     const run = (confirmed: string[]) =>
       collect(deployStack({ ...context, openAgents: agents.openAgents, directories }, { ...input, confirmed }));
@@ -69,6 +72,17 @@ test('on a node, a directory stays beside the compose file, also for deployments
   await remove();
   assert.deepEqual((await deploy({ machine: 'a', directory: '/other' })).record, first.record);
   assert.deepEqual(agents.received, []);
+});
+
+test('a directory follows its project on the same node, but only if the previous one no longer exists', async () => {
+  const { deploy, placeOn } = await cluster('./data:/data');
+  await deploy({ machine: 'b' });
+  await placeOn('b');
+  const moved = { machine: 'b', directory: '/new', missing: '/shop/data' };
+  for (const other of [{ missing: '' }, { machine: 'a' }, { file: null }])
+    assert.equal((await deploy({ ...moved, ...other })).volume?.source, '/shop/data');
+  assert.match((await deploy(moved)).said, /.\/data is now \/new\/data, because \/shop\/data no longer exists/);
+  assert.equal((await deploy({})).volume?.source, '/new/data');
 });
 
 test('from another machine, a writable directory fills a volume once, and not while a container writes to it', async () => {

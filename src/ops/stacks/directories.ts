@@ -21,6 +21,8 @@ export interface LocalDirectories {
   measure(path: string): Promise<Omit<VolumeArchive, 'volume'>>;
   /** The archive that `measure` describes, unless the files have changed. */
   read(path: string): AsyncIterable<Uint8Array>;
+  /** False if that is unknown. */
+  isMissing(path: string): Promise<boolean>;
   /** Names of the running containers that may write to it. */
   writers(path: string): Promise<string[]>;
 }
@@ -59,7 +61,12 @@ export async function* placePaths(
     const decision = decidePlace(one, facts);
     if (decision.state === 'none') continue;
     const { name, path } = one;
-    const { state } = decision;
+    const { moved, state } = decision;
+    if (moved && (await context.directories.isMissing(decision.place.source))) {
+      placed.places.set(path, moved);
+      yield { type: 'warning', message: `${name} is now ${path}, because ${decision.place.source} no longer exists` };
+      continue;
+    }
     const local = state === 'new' || state === 'filled' ? await measure(context.directories, one, state) : undefined;
     const place = state === 'new' && local ? withContent(decision.place, one, local.sha256) : decision.place;
     const isCurrent = local?.sha256 === place.content;

@@ -4,4 +4,4 @@ import type { LocalDirectories } from '#ops/stacks/directories.ts';
 
 const fail = (): never => assert.fail('a local directory was read');
 
-export const noDirectories: LocalDirectories = { measure: fail, read: fail, writers: fail };
+export const noDirectories: LocalDirectories = { measure: fail, read: fail, isMissing: fail, writers: fail };

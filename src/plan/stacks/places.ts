@@ -49,9 +49,10 @@ export interface PlaceFacts {
 
 /**
  * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`: a volume that gets the
- * local files. `none`: a socket, a device or what can't be read, which stays on this machine.
+ * local files. `none`: a socket, a device or what can't be read, which stays on this machine. `moved`: the place if the path of a previous
+ * deployment, which is on this machine, no longer exists.
  */
-export type Decision = { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place } | { state: 'none' };
+export type Decision = { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place; moved?: Place } | { state: 'none' };
 
 /** A machine that lacks the path sees by the name of its volume that it is a file. */
 const fileSuffix = '.file';
@@ -64,8 +65,11 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   const here = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
   const { content, hasData, nodeIds, source } = recordedOf(path, { origin, base }, facts);
   if (source?.startsWith('/')) {
-    const isHere = source === path && here.some(({ node_id: id }) => nodeIds.includes(id));
-    return { state: isHere ? 'here' : 'elsewhere', place: { source, origin, ...constraintFor(nodeIds) } };
+    const place = { source, origin, ...constraintFor(nodeIds) };
+    const isOnMachine = here.some(({ node_id: id }) => nodeIds.includes(id));
+    if (isOnMachine && source === path) return { state: 'here', place };
+    const mayMove = isOnMachine && relative.kind !== undefined && mayBeBeside(relative, here, facts);
+    return { state: 'elsewhere', place, ...(mayMove && { moved: { ...place, source: path } }) };
   }
   const volumeOf = (volume: string): Place => ({ source: volume, origin, ...(volume.startsWith(base + fileSuffix) && { file: true }) });
   // What is only read stays as it was sent if this machine lacks it.

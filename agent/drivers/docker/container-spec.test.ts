@@ -64,10 +64,14 @@ test('the limits of a container and of its output are in the request, and its ou
   assert.deepEqual(hostOf({})?.LogConfig?.Config, { 'max-size': '16m', 'max-file': '2' });
 });
 
-test("a shell beside an app can't write the resolv.conf of all containers", () => {
-  const app = { Config: { User: '' }, HostConfig: bodyOf({ resolvConf: '/resolv.conf' }).HostConfig ?? {} };
+test('a shell beside an app can write neither the resolv.conf of all containers, nor a file of the machine at /etc/hosts', () => {
+  const volumes = [{ source: '/etc/timezone', target: '/etc//hosts', readOnly: true }];
+  const app = { Config: { User: '' }, HostConfig: bodyOf({ resolvConf: '/resolv.conf', volumes }).HostConfig ?? {} };
   const { HostConfig: host } = debugContainerBody({ clusterId: 'c', nodeId: 'n', image: 'shell', target: 'id', app });
-  assert.deepEqual(host?.Mounts, [{ Type: 'bind', Source: '/resolv.conf', Target: '/etc/resolv.conf', ReadOnly: true }]);
+  assert.deepEqual(host?.Mounts, [
+    { Type: 'bind', Source: '/etc/timezone', Target: '/etc//hosts', ReadOnly: true },
+    { Type: 'bind', Source: '/resolv.conf', Target: '/etc/resolv.conf', ReadOnly: true },
+  ]);
 });
 
 test('each published port of an app has its own binding', () => {

@@ -8,6 +8,7 @@ import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
 import type { Publication, Run } from '#model/generated.ts';
 import type { UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
+import { isNetworkFile } from '#model/joins.ts';
 import { pinsDirectory } from './pins.ts';
 
 export const labelNames = {
@@ -335,10 +336,10 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
     HostConfig: {
       NetworkMode: place,
       PidMode: place,
-      // Otherwise Docker would mount the file of all containers writable.
-      Mounts: (app.HostConfig.Mounts ?? []).filter(
-        ({ Source, Target }) => Target === resolvConfTarget && !Source.startsWith(pinsDirectory),
-      ),
+      // Otherwise Docker would mount them writable, also files of the machine. It skips a pin, which no longer exists.
+      Mounts: (app.HostConfig.Mounts ?? [])
+        .filter(({ Source, Target, Type }) => Type === 'bind' && isNetworkFile(Target) && !Source.startsWith(pinsDirectory))
+        .map(({ Source, Target }) => mount(Source, Target, true)),
       // Otherwise the packet filter would take a shell on the machine's network for root.
       ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
       RestartPolicy: { Name: 'no' },

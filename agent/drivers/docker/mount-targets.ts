@@ -27,7 +27,7 @@ interface Mount extends TargetMount {
 const dockerFiles = ['/etc/hostname', '/etc/hosts', resolvConfTarget];
 const initFile = '/sbin/docker-init';
 
-/** Has an empty file for each shared volume. */
+/** Has an empty file for each shared volume, and for each container that has shared a namespace. */
 const sharedDirectory = '/run/photoncloud-shared-volumes';
 
 export class MountTargets {
@@ -51,7 +51,8 @@ export class MountTargets {
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
     await this.#noteJoined(found, volumes);
-    if (!hasOwn) return start();
+    // Without mounts, only a container with a common namespace can have changed its /dev.
+    if (!hasOwn && !existsSync(join(sharedDirectory, found.Id))) return start();
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
       await this.#check(found, mounts);
@@ -142,7 +143,7 @@ export class MountTargets {
       .inspect()
       .catch((error: unknown) => Promise.reject(engineError(error, 'inspect the container to join')));
     const all = [...volumes, ...volumesOf(target)];
-    await this.#inTurn(all, () => markShared(all));
+    await this.#inTurn(all, () => markShared([...all, found.Id, target.Id]));
   }
 }
 

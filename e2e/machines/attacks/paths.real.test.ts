@@ -257,9 +257,8 @@ test('with an old runc, no mount goes into a volume that a joiner may hold open'
 
 test('with an old runc, a container whose files another one keeps open is replaced, and any other is restarted', async () => {
   const inPod = (name: string, script: string, run: Manifest): Manifest => ({ ...scripted(name, script, run), stack: 'duo' });
-  const volumes = [{ source: 'duo', target: '/app' }];
   const holder = inPod('duo-holder', 'exec 7</proc/1/root; echo runs; echo end', { join: { service: 'duo-main', pid: true } });
-  await deployer.apply([inPod('duo-main', 'echo runs; echo end', { volumes })]);
+  await deployer.apply([inPod('duo-main', 'echo runs; echo end', {})]);
   await printed('duo-main');
   const restarted = async (): Promise<boolean> => {
     const state = (): Promise<string> => machine.must(`docker inspect -f '{{.Id}} {{.State.Pid}}' ${containersOf('duo-main')}`);

@@ -7,7 +7,8 @@ import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Ru
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { childPath, type Problem, show } from './problem.ts';
-import { isRuntimePath } from '#model/path.ts';
+import { isNetworkFile } from '#model/joins.ts';
+import { isRuntimePath, normalizePath } from '#model/path.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -239,7 +240,10 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
   for (const field of ['files', 'tmpfs'] as const)
     for (const [at, { path }] of (run[field] ?? []).entries()) mounts.push({ path: `$.run.${field}[${at}].path`, target: path });
   for (const [at, { source, target = source }] of (run.devices ?? []).entries()) mounts.push({ path: `$.run.devices[${at}]`, target });
-  refuseDuplicates(mounts, ({ target }) => target, refuse, 'is mounted twice');
+  refuseDuplicates(mounts, ({ target }) => normalizePath(target), refuse, 'is mounted twice');
+  // Docker would then give a joiner the file of its target instead of its own, and writable.
+  for (const [at, { path }] of (run.tmpfs ?? []).entries())
+    if (isNetworkFile(path)) refuse(`$.run.tmpfs[${at}].path`, path, 'file', 'is a file of each container; choose a directory');
   const limits = (run.ulimits ?? []).map(({ name }, at) => ({ path: `$.run.ulimits[${at}]`, name }));
   refuseDuplicates(limits, ({ name }) => name, refuse, 'sets the same limit');
   for (const [name, value] of Object.entries(run.labels ?? {})) {

@@ -218,6 +218,12 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ],
     ['a port without a network', { mesh_mode: 'none', run: { image: 'x', network: 'none' } }, '$.run.network'],
     ['a process with a field of containers', { run: { driver: 'process', command: ['/a'], shm_bytes: 4096 } }, '$.run.shm_bytes'],
+    ['a tmpfs in the place of /etc/hosts', { run: { image: 'x', tmpfs: [{ path: '/etc/./hosts' }] } }, '$.run.tmpfs[0].path'],
+    [
+      'one target in two spellings',
+      { run: { image: 'x', volumes: [{ source: 'a', target: '/a//b' }], tmpfs: [{ path: '/a/b' }] } },
+      '$.run.tmpfs[0].path',
+    ],
     [
       'a file in the place of a tmpfs',
       { run: { image: 'x', files: [{ path: '/a', content: '' }], tmpfs: [{ path: '/a' }] } },

@@ -36,6 +36,7 @@ test('each way to /dev, /proc, /sys or over the whole container is refused', asy
     [['/a/c', '/a/d/e'], { ':a/c': '/dev', ':a/d/e': '/a' }, /at \/a\/c leads into \/dev$/],
     [['/x', '/a'], { ':x': '/a/b', '/a:b': '/dev' }, /into each other/],
     [['/a', '/x'], { ':x': '/a/b', '/a:b': '/dev' }, /into each other/],
+    [['/etc/hosts', '/a/b/c'], { ':a/b/c': '/etc/hosts/x' }, /inside the file \/etc\/hosts/],
     [['/a/../b'], {}, /has \.\./],
     [['/x'], { ':x': 'x' }, /too many links/],
     [['/a'], { ':dev': '/a' }, /\/dev is a link/],

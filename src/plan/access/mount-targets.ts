@@ -1,6 +1,7 @@
 // Decides whether an old runc may mount what a container has (ADR 14). Pure: the caller reads the links.
 // Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
 // outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
+import { isNetworkFile } from '#model/joins.ts';
 import { isRuntimePath, normalizePath } from '#model/path.ts';
 import { isWithin } from './host-access.ts';
 
@@ -76,6 +77,8 @@ async function follow<Mount extends TargetMount>(
     const inside = path.slice((outer?.place.length ?? 0) + 1);
     // runc has mounted its own file systems over those of the image.
     const isEntry = inside !== '' && (outer !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));
+    // That of a joiner comes from its target, where it may be a directory with links.
+    if (isEntry && outer && isNetworkFile(outer.mount.target)) return `is inside the file ${outer.mount.target}`;
     if (isEntry && outer && files.isShared(outer.mount))
       return `is inside the shared volume at ${outer.mount.target}, where another container can replace it with a link`;
     const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;

@@ -42,9 +42,9 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
   return { Type: 'bind', Source: source, Target: target, ReadOnly: readOnly };
 }
 
-/** The labels mark a volume that the engine creates for this container. An existing one keeps its own. */
+/** The labels mark a volume that the engine creates for this container. An existing one keeps its own. `copyFromImage` fills it. */
 function volumeMount(
-  { hidesImage = false, readOnly, source, target }: UnitSpec['volumes'][number],
+  { readOnly, source, target }: UnitSpec['volumes'][number],
   { cluster, node }: UnitLabels,
   protectsSubmounts: boolean,
 ): MountSettings {
@@ -53,7 +53,7 @@ function volumeMount(
   const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
-  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: hidesImage, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: true, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
 
 /** The volumes that the image declares, and at whose paths the container has no mount. */
@@ -272,7 +272,7 @@ export function fillContainerBody({ image = '', labels }: UnitSpec, volume?: { s
     Entrypoint: ['never-started'],
     HostConfig: {
       NetworkMode: 'none',
-      Mounts: volume ? [volumeMount({ ...volume, readOnly: false, hidesImage: true }, labels, false)] : [],
+      Mounts: volume ? [volumeMount({ ...volume, readOnly: false }, labels, false)] : [],
     },
   };
 }

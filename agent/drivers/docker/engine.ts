@@ -14,7 +14,7 @@ import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
-import { fillVolumes } from './fill.ts';
+import { copyFromImage, fillVolumes } from './fill.ts';
 import type { Archives } from '#agent/state/archives.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
@@ -259,7 +259,12 @@ class DockerEngine implements ContainerEngine {
     const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
     const id = await this.#targets.forCreate(whole, async () => {
       await fillVolumes(this.#work, this.#options.archives, whole);
-      return this.volumes.marking(ofImage, () => this.#mounts.forCreate(whole, (safe) => this.#createWithFiles(safe, secretEnv)));
+      return this.volumes.marking(ofImage, () =>
+        this.#mounts.forCreate(whole, async (safe) => {
+          await copyFromImage(this.#work, safe);
+          return this.#createWithFiles(safe, secretEnv);
+        }),
+      );
     });
     if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
     return id;

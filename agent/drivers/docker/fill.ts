@@ -1,14 +1,16 @@
-// Fills new volumes from the archives that `stack deploy` has sent.
-// Guarantees: never writes to a volume that an app has used. No app gets a volume that is filled only in part: the container through which
-// Docker fills it exists until that is done, also after a crash of the agent. The image does not decide what the volume gets.
+// Fills new volumes from the archives that `stack deploy` has sent, and empty ones from the image.
+// Guarantees: an archive goes into no volume that an app has used, and the image does not decide what it gets. No app starts with a new
+// volume that is filled only in part: a container exists until that is done, also after a crash of the agent.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { dirname } from 'node:path';
+import { opendir } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
+import { normalizePath } from '#model/path.ts';
 import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody } from './container-spec.ts';
@@ -49,6 +51,52 @@ export async function fillVolumes(docker: Docker, archives: Archives | undefined
   }
 }
 
+/**
+ * Copies the image's files at the target of each empty volume into it. Docker would do that itself, but as root and through any link that a
+ * running container puts there meanwhile. It unpacks an archive in a chroot. The caller must have checked the volumes.
+ */
+export async function copyFromImage(docker: Docker, spec: UnitSpec): Promise<void> {
+  for (const { hidesImage, source: volume, target } of spec.volumes) {
+    if (hidesImage || volume.startsWith('/')) continue;
+    const name = `photoncloud-copy-${sha256Hex(volume).slice(0, 24)}`;
+    // No app has a new volume yet, so only its copy may be repeated. The container with the image's files marks it by its name.
+    const [ofNew, ofUsed, to] = [docker.getContainer(`${name}-new`), docker.getContainer(`${name}-used`), docker.getContainer(name)];
+    const path = normalizePath(target);
+    const directory = `/.photoncloud-fill-${randomUUID()}`;
+    try {
+      await removeAll(to, ofUsed);
+      const isNew = (await exists(ofNew)) || !(await exists(docker.getVolume(volume)));
+      if (!isNew && !(await isEmpty(docker.getVolume(volume)))) continue;
+      const from = isNew ? ofNew : ofUsed;
+      await removeAll(from);
+      await docker.createContainer({ name: from.id, ...fillContainerBody(spec) });
+      if (await exists({ inspect: () => from.infoArchive({ path: `${path}/` }) })) {
+        await docker.createContainer({ name, ...fillContainerBody(spec, { source: volume, target: `${directory}/${basename(path)}` }) });
+        await to.putArchive(await from.getArchive({ path: `${path}/` }), { path: directory });
+      }
+      await removeAll(to, from);
+    } catch (error) {
+      await removeAll(to, ofUsed).catch(() => undefined);
+      throw engineError(error, `copy ${path} of the image into the volume ${volume}`);
+    }
+  }
+}
+
+/** One that the agent can't read counts as filled. */
+async function isEmpty(volume: Docker.Volume): Promise<boolean> {
+  const directory = await opendir((await volume.inspect()).Mountpoint).catch(() => undefined);
+  try {
+    return (await directory?.read()) === null;
+  } finally {
+    await directory?.close();
+  }
+}
+
+/** `v` removes only the volumes that the image declares. */
+async function removeAll(...containers: Docker.Container[]): Promise<void> {
+  for (const container of containers) if (await exists(container)) await container.remove({ v: true });
+}
+
 function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): string {
   const release = `to start with the local files, without the data that the app wrote, first run ${releaseVolumeCommand(slot)}`;
   return `Beside the compose file, run photoncloud-ctl stack deploy ${stack}. If it says that local changes were not sent: ${release}`;
@@ -57,7 +105,7 @@ function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): 
 /** Docker deletes a volume only after its container. Meanwhile a second one, without the volume, says that it is not filled. */
 async function discard(docker: Docker, name: string, volume: string): Promise<void> {
   const [filler, partial, marker] = [docker.getContainer(name), docker.getVolume(volume), docker.getContainer(`${name}-refused`)];
-  if (await exists(filler)) await filler.remove({ v: true });
+  await removeAll(filler);
   if (await exists(partial)) await partial.remove();
   await marker.remove({ v: true });
 }

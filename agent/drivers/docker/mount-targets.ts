@@ -60,7 +60,7 @@ export class MountTargets {
     });
   }
 
-  /** Calls `create` while no container with one of these volumes starts: Docker copies files of the image, also links, into an empty one. */
+  /** Calls `create` while no container with one of these volumes starts: an empty one gets files of the image, also links. */
   forCreate<T>({ volumes }: UnitSpec, create: () => Promise<T>): Promise<T> {
     const names = volumes.map(({ source }) => source).filter((source) => !source.startsWith('/'));
     return this.#inTurn(names, create);

@@ -280,6 +280,20 @@ test('with an old runc, a container whose files another one keeps open is replac
   assert.equal(await restarted(), false);
 });
 
+test("the files of an image reach an empty volume with their owners, and never the machine through a running container's link", async () => {
+  const steps = 'RUN mkdir /seed; cd /seed; for i in $(seq 3000); do echo x >a$i; done; echo deployer >z; chown 7:8 . a1; ln -s seed /link';
+  await machine.must('mkdir -m 700 /srv/victim; docker build --network none -t localhost/seed:1 -', {
+    input: `FROM ${busyboxImage}\n${steps}\n`,
+  });
+  const swap = 'echo runs; echo end; until [ -e /v/a1 ]; do usleep 3000; done; ln -s /srv/victim/z /v/z';
+  await deployer.apply([scripted('linker', swap, { volumes: [{ source: 'seeded', target: '/v' }] })]);
+  await printed('linker');
+  const volumes = [{ source: 'seeded', target: '/link', read_only: true }];
+  await deployer.apply([scripted('seeder', 'cd /seed; stat -c %u:%g . a1; ls | wc -l; echo end', { image: 'localhost/seed:1', volumes })]);
+  assert.equal(await printed('seeder'), '7:8\n7:8\n3001\n');
+  assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-copy'), '');
+});
+
 test('doctor warns about an old runc', async () => {
   const { stdout } = await machine.run('photoncloud-ctl doctor machine');
   assert.match(stdout, /^WARN {2}runc +runc 1\.1\.5.*\n.*update runc/m);

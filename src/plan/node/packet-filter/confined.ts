@@ -98,12 +98,16 @@ function sendRules({ range, view }: PacketFilterSnapshot, services: readonly Con
   const remember = `ct mark set ct mark | ${confinedMark}`;
   return [
     'ct state invalid drop',
+    // IPv6 lets any user send from any address, and the answer goes there.
+    'meta nfproto ipv6 fib saddr type != local reject',
     // A datagram that was refused on its arrival still counts as a connection.
     'meta l4proto tcp ct direction reply accept',
     // Listeners of this machine get these too.
     'fib daddr type { broadcast, multicast } reject',
     // Containers there publish their ports on loopback only, or not at all. A new bridge is closed at once, whatever its name.
     `${toLocalBridge(uplinkBridges)} reject`,
+    // A port that Docker publishes, also for a socket that has chosen another interface.
+    'oifname != "lo" ct status dnat ct direction original reject',
     // After a translation of the address, this is still the interface of the original one.
     'oifname != "lo" accept',
     // If a socket that shares its port closes after the check of an answer, the other program gets it. Servers have lower ports.
@@ -141,7 +145,7 @@ function receiveRules({ view }: PacketFilterSnapshot, services: readonly Confine
     misledAnswerRule,
     ownAnswerRule,
     // A resolver on all addresses may answer from another one than was asked. Clients discard that, and it has no mark.
-    `iifname "lo" udp sport 53 udp dport >= ${firstClientPort} ct state new drop`,
+    'iifname "lo" udp sport 53 udp dport != 53 ct state new drop',
     // A process can make any datagram look like an answer, by first sending one to each port of its sender.
     `udp dport >= ${firstClientPort} ct direction reply iifname != "lo" accept`,
     ...services.flatMap(({ appPorts, cgroup }) => [

@@ -323,12 +323,15 @@ function impostorRules(range: string | undefined): string[] {
 }
 
 const strangers = 'strangers';
+/** A socket that is bound to the interface of a container sends past its bridge. */
+const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
 
 /** What the output chain refuses to a user without a service, but for any user. */
 function strangersChain(): string {
   const rules = [
     'oifname @bridges ct status dnat accept',
     'oifname @bridges reject',
+    `${toInterface} reject`,
     'ip daddr @gateways reject',
     'ip6 daddr @gateways6 reject',
     'ip daddr . tcp dport @private_ports reject with tcp reset',
@@ -346,18 +349,25 @@ function guardedPorts(range: string | undefined): string[] {
   return [...sets.flatMap((name) => [`ip daddr . tcp dport @${name}`, `ip6 daddr . tcp dport @${name}6`]), ...ofNames];
 }
 
-function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefined): string {
-  return chain('sources', 'filter hook prerouting priority raw', [
+/** Before the kernel joins fragments: the result has the Ethernet header of the first one, and the interface of the last one. */
+const framesChain = (): string =>
+  chain('frames', 'filter hook prerouting priority -450', [
     // A bridge does not forward such a frame: it arrives on the container's own interface, which no other rule knows.
     'ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00 drop',
     // A container can't take the address of another service.
     'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
+    // IPv6 neighbours find each other with link-local addresses, or without one.
+    'ip6 saddr != { ::, fe80::/10 } iifname @bridges iifname . ip6 saddr != @sources6 drop',
+  ]);
+
+function sourcesChain(bridges: readonly FilteredBridge[], range: string | undefined): string {
+  return chain('sources', 'filter hook prerouting priority raw', [
     // Some versions of Docker let containers send to the loopback addresses of the machine.
     'ip daddr 127.0.0.0/8 iifname @bridges drop',
     // Most packets end here. A rule for the data of TCP over IPv4 belongs above.
     'meta nfproto ipv4 tcp flags & syn == 0 accept',
-    // IPv6 neighbours find each other with link-local addresses, or without one.
-    'iifname @bridges ip6 saddr != { ::, fe80::/10 } iifname . ip6 saddr != @sources6 drop',
+    // A fragment inside of joined fragments would hide its protocol from the next rules.
+    'iifname @bridges exthdr frag exists drop',
     // An answer to :: goes to loopback. Docker's proxy of a published UDP port would carry it there for the container.
     'iifname @bridges ip6 saddr :: meta l4proto != ipv6-icmp drop',
     // The same from a neighbour, which the container may help. No valid datagram has these sources.
@@ -388,6 +398,7 @@ function isolationChains(facts: FilterFacts): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [bridge] : []));
   return [
     ...(internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', internalRules(internal, range))]),
+    framesChain(),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
       misledAnswerRule,
@@ -436,6 +447,7 @@ function isolationChains(facts: FilterFacts): string[] {
       'oifname @bridges ct status dnat accept',
       // Packets of the kernel itself have no user, and match none of these.
       `oifname @bridges meta skuid != @${trustedUsers} reject`,
+      `${toInterface} meta skuid != @${trustedUsers} reject`,
       `ip daddr @gateways meta skuid != @${trustedUsers} reject`,
       `ip6 daddr @gateways6 meta skuid != @${trustedUsers} reject`,
       'ip daddr . tcp dport @private_ports meta skuid . ip daddr . tcp dport != @port_users reject with tcp reset',

@@ -12,7 +12,7 @@ import { type InstalledCluster, installCluster, type Person } from '#e2e/machine
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, quote } from '#e2e/machines/machine.ts';
 import { call, instances, type Manifest, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { claimFrames, type Link, type Opening, openingFrame, refusalFrame, routerFrame } from './frames.ts';
+import { claimFrames, fragmentFrames, type Link, type Opening, openingFrame, refusalFrame, routerFrame } from './frames.ts';
 
 const image = 'localhost/frames:1';
 const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';
@@ -181,6 +181,23 @@ describe('a confined container', () => {
     assert.doesNotMatch((await sniffer.ended).stdout, /secret/);
   });
 
+  test('it gets no broadcast that a user of the machine sends to its interface, past the bridge', async () => {
+    const index = Number((await inside('thief', 'cat /sys/class/net/eth0/iflink')).stdout);
+    const sniffer = machine.start(`docker exec ${idOf('thief')} frames`);
+    await waitFor('the sniffer', () => sniffer.output().includes('ready'));
+    const broadcast = (text: string): Promise<string> => {
+      // 62 is SO_BINDTOIFINDEX.
+      const script = `socket(S, AF_INET, SOCK_DGRAM, 0); setsockopt(S, SOL_SOCKET, SO_BROADCAST, 1);
+        setsockopt(S, SOL_SOCKET, 62, ${index}) or die $!; print send(S, "${text}", 0, sockaddr_in(9, INADDR_BROADCAST)) ? "sent" : $!`;
+      return machine.must(`setpriv --reuid=65534 --regid=65534 --clear-groups perl -MSocket -e ${quote(script)}`);
+    };
+    assert.equal(await broadcast('with-table'), 'Operation not permitted');
+    assert.equal(await withoutTable(() => broadcast('without-table')), 'sent');
+    await waitFor('the broadcast', () => sniffer.output().includes('without-table'));
+    await inside('thief', 'kill $(pidof frames)');
+    assert.doesNotMatch((await sniffer.ended).stdout, /with-table/);
+  });
+
   test('it does not become the router of the machine', async () => {
     const { bridge, link } = await networkOf('thief');
     await machine.must(`echo 2 >/proc/sys/net/ipv6/conf/${bridge}/accept_ra`);
@@ -195,34 +212,34 @@ describe('a confined container', () => {
     await machine.must('ip -6 route flush default');
   });
 
-  test('neither a link-local address of the bridge nor an IPv4 source in IPv6 leads a frame around the rules', async () => {
+  test('neither a link-local address of the bridge nor an IPv4 source in IPv6 leads a frame or a fragment around the rules', async () => {
     const [thief, shop] = await Promise.all([networkOf('thief'), networkOf('shop')]);
     const around = { ...thief.link, to: '01:80:c2:00:00:0e' };
-    const frames: [Link, string, string][] = [
-      [around, shop.IPAddress, machine.ip],
-      [around, shop.GlobalIPv6Address, 'ff02::1'],
-      [thief.link, thief.IPAddress, machine.ip],
-    ];
+    const datagram = (source: string, target = machine.ip): Opening => ({ protocol: 'udp', source, target, port: 7000 });
     await machine.must(`echo 0 | tee /proc/sys/net/ipv4/conf/{all,veth*}/rp_filter
       nft 'table inet around { set ports { type inet_service; flags dynamic; }
         chain input { type filter hook input priority 200; udp dport 7000 add @ports { udp sport }; }; }'
       ip netns add near; ip link add eth-near type veth peer eth0 netns near; ip link set eth-near up; ip -n near link set eth0 up`);
     const arriving = async (first: number): Promise<number[]> => {
       // Docker's proxy would carry the answer to ::1.
-      const mapped = { protocol: 'udp', source: '::ffff:0:0', target: 'ff02::1', port: 7000 } as const;
+      const mapped = datagram('::ffff:0:0', 'ff02::1');
       await machine.must(
         `ip netns exec near /root/image/bin/frames ${openingFrame({ ...around, to: '33:33:00:00:00:01' }, mapped, first)}`,
       );
-      await send(
-        frames.map(([link, source, target], at) => openingFrame(link, { protocol: 'udp', source, target, port: 7000 }, first + 1 + at)),
-      );
+      await send([
+        openingFrame(around, datagram(shop.IPAddress), first + 1),
+        openingFrame(around, datagram(shop.GlobalIPv6Address, 'ff02::1'), first + 2),
+        // Joined, they have the Ethernet header of the first fragment, and the interface of the last one.
+        ...fragmentFrames({ ...thief.link, tags: [0x8100] }, around, datagram(shop.IPAddress), first + 3),
+        openingFrame(thief.link, datagram(thief.IPAddress), first + 4),
+      ]);
       return waitFor('the last frame', async () => {
         const ports = (await machine.must('nft list set inet around ports')).match(/\d+/g)?.map((port) => Number(port) - first) ?? [];
-        return ports.includes(frames.length) && [0, 1, 2, 3].filter((at) => ports.includes(at));
+        return ports.includes(4) && [0, 1, 2, 3, 4].filter((at) => ports.includes(at));
       });
     };
-    assert.deepEqual(await arriving(1000), [3]);
-    assert.deepEqual(await withoutTable(() => arriving(2000)), [0, 1, 2, 3]);
+    assert.deepEqual(await arriving(1000), [4]);
+    assert.deepEqual(await withoutTable(() => arriving(2000)), [0, 1, 2, 3, 4]);
   });
 
   test('on an internal network, it sends nothing out in an ICMP error', async () => {

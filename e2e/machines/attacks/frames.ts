@@ -58,6 +58,16 @@ export function openingFrame(link: Link, opening: Opening, sourcePort: number): 
   return packet(link, opening, protocols.udp, Buffer.concat([words(sourcePort, port, 8 + query.length, 0), query]), 6);
 }
 
+/** An opening over IPv4 in two fragments, each on its own link. */
+export function fragmentFrames(first: Link, last: Link, opening: Opening, sourcePort: number): string[] {
+  const whole = Buffer.from(openingFrame({ ...first, tags: [] }, opening, sourcePort), 'hex').subarray(14);
+  const fragment = (link: Link, flagsAndOffset: number, part: Buffer): string => {
+    const head = Buffer.concat([words(0x4500, 20 + part.length, sourcePort, flagsAndOffset), whole.subarray(8, 20)]);
+    return frame(link, 0x0800, withChecksum(head.fill(0, 10, 12), 10), part);
+  };
+  return [fragment(first, 0x2000, whole.subarray(20, 28)), fragment(last, 1, whole.subarray(28))];
+}
+
 /** Frames that tell `target` that the sender has the address `source`: by ARP, or by a neighbour advertisement. */
 export function claimFrames(link: Link, ends: Addresses): string[] {
   const [source, target] = [addressOf(ends.source), addressOf(ends.target)];

@@ -481,6 +481,16 @@ test('a confined process reaches no port that Docker publishes through a virtual
   await deployer.apply([{ name: 'detour', run: { driver: 'process', command: detour } }], '--wait');
 });
 
+test('a confined process reaches no port that Docker publishes by choosing another interface', async () => {
+  const index = Number(await cluster.first.read('/sys/class/net/eth0/ifindex'));
+  // 50 is IP_UNICAST_IF. The container is that of the previous test.
+  const script = `socket(S, AF_INET, SOCK_DGRAM, 0); setsockopt(S, 0, 50, pack("N", ${index})) or die $!;
+    send(S, "?", 0, sockaddr_in(7060, inet_aton("172.17.0.1"))) or die $!; alarm 60; recv(S, $_, 512, 0); print`;
+  const ask = `perl -MSocket -e ${quote(script)}`;
+  assert.equal(await cluster.first.must(ask, { user: 'helper' }), 'reached', 'without confinement');
+  assert.match(await inApp('confined', ask), /^Operation not permitted/);
+});
+
 /** Perl: a DNS query. */
 const queryFor = (name: string): string => `pack("n6 C/a C/a x n2", 1, 256, 1, 0, 0, 0, "${name}", "mesh", 1, 1)`;
 
@@ -502,7 +512,7 @@ function ownQuery(name: string, port: number, server: string): string {
 
 /** Starts a program of the machine that prints its datagrams, and returns when it listens. `answer`: its code for each of them. */
 async function startReceiver(address: string, port: number, answer = ''): Promise<Running> {
-  const program = `const open = () => require('dgram').createSocket({ type: 'udp4', reuseAddr: true });
+  const program = `const open = () => require('dgram').createSocket({ type: '${address.includes(':') ? 'udp6' : 'udp4'}', reuseAddr: true });
     open().on('message', function (text, from) { console.log(String(text)); ${answer} }).bind(${port}, '${address}', () => console.log('up'))`;
   const receiver = cluster.first.start(`node -e ${quote(program)}`);
   await waitFor('the program to listen', () => receiver.output().includes('up'));
@@ -523,6 +533,36 @@ test('a confined process leads no answer of DNS to a UDP port on loopback by the
     }
     assert.doesNotMatch(receiver.output(), /process/);
   }
+});
+
+test('a confined process leads no answer of DNS to an IPv6 address that the machine does not have', async () => {
+  const resolver = await startReceiver('::1', 53, 'console.log("from", from.address)');
+  const askFrom = (source: string): string => {
+    // 15 is IP_FREEBIND.
+    const script = `socket(S, AF_INET6, SOCK_DGRAM, 0); setsockopt(S, 0, 15, 1);
+      bind(S, pack_sockaddr_in6(0, inet_pton(AF_INET6, "${source}"))) or die $!;
+      print send(S, "?", 0, pack_sockaddr_in6(53, IN6ADDR_LOOPBACK)) ? "sent" : $!`;
+    return `perl -MSocket=:all -e ${quote(script)}`;
+  };
+  assert.equal(await inApp('confined', askFrom('::1')), 'sent');
+  assert.equal(await inApp('confined', askFrom('2001:db8::1')), 'Operation not permitted');
+  await cluster.first.must(askFrom('2001:db8::2'), { user: 'helper' });
+  await waitFor('the query of another user', () => resolver.output().includes('from 2001:db8::2'));
+});
+
+test('a confined process leads no answer of DNS to a low port on loopback by a translated source port', async () => {
+  // If two services ask from the same port, the kernel gives one of them a random port. This table chooses for it.
+  await cluster.first.must(`nft 'table ip chosen { chain sources { type nat hook postrouting priority 99;
+    ip daddr 127.0.0.57 udp dport 53 snat to :7313; }; }'`);
+  // It answers from another address, as a resolver on all addresses may. The second answer shows where the first one went.
+  const twice = `const answer = (port, then) => { const other = open();
+      other.bind(port, '127.0.0.58', () => other.send('from port ' + port, from.port, from.address, then)); };
+    answer(53, () => answer(54))`;
+  await startReceiver('127.0.0.57', 53, twice);
+  const receiver = await startReceiver('127.0.0.1', 7313);
+  assert.equal(await inApp('confined', ownQuery('process', 61_315, '127.0.0.57').replace('alarm 60', 'exit')), '');
+  await waitFor('the second answer', () => receiver.output().includes('from port 54'));
+  assert.doesNotMatch(receiver.output(), /from port 53/);
 });
 
 test('a confined process and other programs get their answers of DNS at a port that the other has used', async () => {

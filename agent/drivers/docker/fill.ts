@@ -3,8 +3,9 @@
 // volume that is filled only in part: a container exists until that is done, also after a crash of the agent.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { opendir } from 'node:fs/promises';
+import { chmod, chown, opendir, readdir, rename, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
+import type { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
@@ -52,44 +53,73 @@ export async function fillVolumes(docker: Docker, archives: Archives | undefined
 }
 
 /**
- * Copies the image's files at the target of each empty volume into it. Docker would do that itself, but as root and through any link that a
- * running container puts there meanwhile. It unpacks an archive in a chroot. The caller must have checked the volumes.
+ * Copies the image's files at the target of each empty volume into it. Docker would do that itself, but as root, and through any link or
+ * device that a running container puts there meanwhile. So Docker writes only to a new volume. The caller must have checked the volumes.
  */
 export async function copyFromImage(docker: Docker, spec: UnitSpec): Promise<void> {
   for (const { hidesImage, source: volume, target } of spec.volumes) {
-    if (hidesImage || volume.startsWith('/')) continue;
-    const name = `photoncloud-copy-${sha256Hex(volume).slice(0, 24)}`;
-    // No app has a new volume yet, so only its copy may be repeated. The container with the image's files marks it by its name.
-    const [ofNew, ofUsed, to] = [docker.getContainer(`${name}-new`), docker.getContainer(`${name}-used`), docker.getContainer(name)];
-    const path = normalizePath(target);
-    const directory = `/.photoncloud-fill-${randomUUID()}`;
+    if (volume.startsWith('/')) continue;
     try {
-      await removeAll(to, ofUsed);
-      const isNew = (await exists(ofNew)) || !(await exists(docker.getVolume(volume)));
-      if (!isNew && !(await isEmpty(docker.getVolume(volume)))) continue;
-      const from = isNew ? ofNew : ofUsed;
-      await removeAll(from);
-      await docker.createContainer({ name: from.id, ...fillContainerBody(spec) });
-      if (await exists({ inspect: () => from.infoArchive({ path: `${path}/` }) })) {
-        await docker.createContainer({ name, ...fillContainerBody(spec, { source: volume, target: `${directory}/${basename(path)}` }) });
-        await to.putArchive(await from.getArchive({ path: `${path}/` }), { path: directory });
-      }
-      await removeAll(to, from);
+      await discardCopy(docker, volume);
+      if (!hidesImage) await copy(docker, spec, volume, normalizePath(target));
     } catch (error) {
-      await removeAll(to, ofUsed).catch(() => undefined);
-      throw engineError(error, `copy ${path} of the image into the volume ${volume}`);
+      await discardCopy(docker, volume).catch(() => undefined);
+      throw engineError(error, `copy ${target} of the image into the volume ${volume}`);
     }
   }
 }
 
-/** One that the agent can't read counts as filled. */
-async function isEmpty(volume: Docker.Volume): Promise<boolean> {
-  const directory = await opendir((await volume.inspect()).Mountpoint).catch(() => undefined);
+/** The container that gets the files, and the one that has them: Docker locks a container while it reads from it. */
+function copiersOf(docker: Docker, volume: string): [Docker.Container, Docker.Container] {
+  const name = `photoncloud-copy-${sha256Hex(volume).slice(0, 24)}`;
+  return [docker.getContainer(name), docker.getContainer(`${name}-from`)];
+}
+
+async function copy(docker: Docker, spec: UnitSpec, volume: string, path: string): Promise<void> {
+  const isNew = !(await exists(docker.getVolume(volume)));
+  const used = isNew ? undefined : await emptyDirectoryOf(docker.getVolume(volume));
+  if (!isNew && used === undefined) return;
+  const [to, from] = copiersOf(docker, volume);
+  await docker.createContainer({ name: from.id, ...fillContainerBody(spec) });
+  if (await exists({ inspect: () => from.infoArchive({ path: `${path}/` }) })) {
+    const directory = `/.photoncloud-fill-${randomUUID()}`;
+    // Without a source, Docker creates a volume that only this container has.
+    const mount = { source: isNew ? volume : '', target: `${directory}/${basename(path)}` };
+    await docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount) });
+    const archive = (await from.getArchive({ path: `${path}/` })) as Readable;
+    await to.putArchive(archive, { path: directory }).finally(() => void archive.destroy());
+    const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
+    if (used !== undefined && filled) await moveEntries(filled.Source, used);
+  }
+  await removeAll(to, from);
+}
+
+/** Ends a copy that has failed or was interrupted. If it went into a new volume, no app has used that. */
+async function discardCopy(docker: Docker, volume: string): Promise<void> {
+  const [to, from] = copiersOf(docker, volume);
+  const isPartial = (await exists(to)) && (await to.inspect()).Mounts.some(({ Name }) => Name === volume);
+  await removeAll(to, from);
+  if (isPartial) await docker.getVolume(volume).remove();
+}
+
+/** Undefined also if the agent can't read it, or if Docker mounts something there. */
+async function emptyDirectoryOf(volume: Docker.Volume): Promise<string | undefined> {
+  const { Driver: driver, Mountpoint: path, Options: options } = await volume.inspect();
+  const directory = driver === 'local' && Object.keys(options ?? {}).length === 0 ? await opendir(path).catch(() => undefined) : undefined;
   try {
-    return (await directory?.read()) === null;
+    return (await directory?.read()) === null ? path : undefined;
   } finally {
     await directory?.close();
   }
+}
+
+/** A rename opens nothing and follows no link, whatever an app has put there. */
+async function moveEntries(from: string, to: string): Promise<void> {
+  const { gid, mode, uid } = await stat(from);
+  const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);
+  for (const name of await readdir(from, 'buffer')) await rename(below(from, name), below(to, name));
+  await chown(to, uid, gid);
+  await chmod(to, mode);
 }
 
 /** `v` removes only the volumes that the image declares. */

@@ -291,7 +291,23 @@ test("the files of an image reach an empty volume with their owners, and never t
   const volumes = [{ source: 'seeded', target: '/link', read_only: true }];
   await deployer.apply([scripted('seeder', 'cd /seed; stat -c %u:%g . a1; ls | wc -l; echo end', { image: 'localhost/seed:1', volumes })]);
   assert.equal(await printed('seeder'), '7:8\n7:8\n3001\n');
+  // Docker has not written to the volume itself, where the app could have put a device in place of a file.
+  const mounted = await machine.must(`docker events --since 1 --until 0s --filter type=volume --filter volume=seeded --filter event=mount`);
+  assert.match(mounted, /destination=\/link/);
+  assert.doesNotMatch(mounted, /photoncloud-fill/);
   assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-copy'), '');
+});
+
+test('a copy from an image that fails leaves no container, and does not block its volume', async () => {
+  await machine.must('docker build --network none -t localhost/magic:1 -', {
+    input: `FROM ${busyboxImage}\nRUN mkdir /BZh; seq 999999 >/BZh/a\n`,
+  });
+  // Docker takes an archive that begins with this name for a compressed one.
+  await deployer.apply([scripted('magic', '', { image: 'localhost/magic:1', volumes: [{ source: 'magic', target: '/BZh' }] })]);
+  await refusal('magic', /copy \/BZh of the image/);
+  await deployer.apply([scripted('magic', 'ls /v; echo empty; echo end', { volumes: [{ source: 'magic', target: '/v' }] })]);
+  assert.equal(await printed('magic'), 'empty\n');
+  assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-copy'), '');
 });
 
 test('doctor warns about an old runc', async () => {

@@ -5,7 +5,16 @@ import { capabilitiesOf, containerOptionsOf, dockerCapabilities } from '#model/d
 import type { Run } from '#model/generated.ts';
 import { policyRefusal } from '#plan/access/node-policy.ts';
 import type { UnitSpec } from '#plan/shared/unit.ts';
-import { containerBody, debugContainerBody, debugRunOf, type DebugSpec, healthcheckOf, labelNames, labelsOf } from './container-spec.ts';
+import {
+  containerBody,
+  debugContainerBody,
+  debugRunOf,
+  type DebugSpec,
+  fillContainerBody,
+  healthcheckOf,
+  labelNames,
+  labelsOf,
+} from './container-spec.ts';
 
 const spec = unitSpec();
 const bodyOf = (change: Partial<UnitSpec>) => containerBody(unitSpec(change), {}, { cpus: 1, logs: undefined, readsFiles: true });
@@ -72,6 +81,12 @@ test('a shell beside an app can write neither the resolv.conf of all containers,
     { Type: 'bind', Source: '/etc/timezone', Target: '/etc//hosts', ReadOnly: true },
     { Type: 'bind', Source: '/resolv.conf', Target: '/etc/resolv.conf', ReadOnly: true },
   ]);
+});
+
+test("the volume through which a used one is filled is not the cluster's, so that no service can mount it", () => {
+  const labelsFor = (source: string) => fillContainerBody(spec, { source, target: '/a' }).HostConfig?.Mounts?.[0]?.VolumeOptions?.Labels;
+  assert.deepEqual(labelsFor(''), {});
+  assert.equal(labelsFor('data')?.[labelNames.cluster], spec.labels.cluster);
 });
 
 test('each published port of an app has its own binding', () => {

@@ -52,7 +52,8 @@ function volumeMount(
   // By default, mounts below a read-only directory are writable.
   const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
-  const labels = { [labelNames.cluster]: cluster, [labelNames.node]: node };
+  // Without the labels, no service can mount a volume that has no name, even if it learns the one that Docker chooses.
+  const labels = source === '' ? {} : { [labelNames.cluster]: cluster, [labelNames.node]: node };
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: true, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
 

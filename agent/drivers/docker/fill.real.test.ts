@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -11,9 +11,10 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { sha256Hex } from '#model/digest.ts';
+import { fillContainerBody } from './container-spec.ts';
 import { fillVolumes } from './fill.ts';
 
-test('a missing or refused archive leaves no container and no volume, and the next one fills the volume', async (t) => {
+test('a failed or interrupted fill leaves nothing and is repeated, but never into a volume that an app may have', async (t) => {
   const top = mkdtempSync(join(tmpdir(), 'photoncloud-fill-'));
   t.after(() => rmSync(top, { recursive: true }));
   const handle = await startPrivateDocker();
@@ -38,4 +39,17 @@ test('a missing or refused archive leaves no container and no volume, and the ne
   assert.deepEqual(await left(), [[], []]);
   await fill(archive);
   assert.deepEqual(await left(), [[], ['sent']]);
+
+  // Docker may end the creation of a container long after the agent's timeout, and an app may have the volume by then.
+  const name = `photoncloud-fill-${sha256Hex('sent').slice(0, 24)}`;
+  const file = join((await docker.getVolume('sent').inspect()).Mountpoint, 'file');
+  writeFileSync(file, 'of the app');
+  await docker.createContainer({ name, ...fillContainerBody(unitSpec({ image: benchImage }), { source: 'sent', target: '/a/data' }) });
+  await fill(archive);
+  assert.deepEqual([await left(), readFileSync(file, 'utf8')], [[[], ['sent']], 'of the app']);
+
+  // As after a crash of the agent during a fill.
+  await docker.createVolume({ Name: `${name}.slot-0` });
+  await fill(archive);
+  assert.deepEqual([await left(), readFileSync(file).length], [[[], ['sent']], 100_000]);
 });

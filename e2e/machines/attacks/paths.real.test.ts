@@ -295,7 +295,7 @@ test("the files of an image reach an empty volume with their owners, and never t
   const mounted = await machine.must(`docker events --since 1 --until 0s --filter type=volume --filter volume=seeded --filter event=mount`);
   assert.match(mounted, /destination=\/link/);
   assert.doesNotMatch(mounted, /photoncloud-fill/);
-  assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-copy'), '');
+  assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-fill'), '');
 });
 
 test('a copy from an image that fails leaves no container, and does not block its volume', async () => {
@@ -307,7 +307,7 @@ test('a copy from an image that fails leaves no container, and does not block it
   await refusal('magic', /copy \/BZh of the image/);
   await deployer.apply([scripted('magic', 'ls /v; echo empty; echo end', { volumes: [{ source: 'magic', target: '/v' }] })]);
   assert.equal(await printed('magic'), 'empty\n');
-  assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-copy'), '');
+  assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-fill'), '');
 });
 
 test('doctor warns about an old runc', async () => {

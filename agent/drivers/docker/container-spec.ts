@@ -42,19 +42,25 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
   return { Type: 'bind', Source: source, Target: target, ReadOnly: readOnly };
 }
 
-/** The labels mark a volume that the engine creates for this container. An existing one keeps its own. `copyFromImage` fills it. */
+/** They mark a volume of the cluster. */
+export function volumeLabelsOf({ cluster, node }: UnitLabels): Record<string, string> {
+  return { [labelNames.cluster]: cluster, [labelNames.node]: node };
+}
+
+/** An existing volume keeps its own labels. `copies`: Docker copies the image's files into it; only for `copyFromImage`. */
 function volumeMount(
   { readOnly, source, target }: UnitSpec['volumes'][number],
-  { cluster, node }: UnitLabels,
+  unit: UnitLabels,
   protectsSubmounts: boolean,
+  copies = false,
 ): MountSettings {
   const bind = mount(source, target, readOnly);
   // By default, mounts below a read-only directory are writable.
   const submounts: object = protectsSubmounts ? { ReadOnlyForceRecursive: true } : { NonRecursive: true };
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   // Without the labels, no service can mount a volume that has no name, even if it learns the one that Docker chooses.
-  const labels = source === '' ? {} : { [labelNames.cluster]: cluster, [labelNames.node]: node };
-  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: true, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+  const labels = source === '' ? {} : volumeLabelsOf(unit);
+  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
 
 /** The volumes that the image declares, and at whose paths the container has no mount. */
@@ -265,7 +271,11 @@ export function containerBody(
 }
 
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */
-export function fillContainerBody({ image = '', labels }: UnitSpec, volume?: { source: string; target: string }): ContainerCreateOptions {
+export function fillContainerBody(
+  { image = '', labels }: UnitSpec,
+  volume: { source: string; target: string },
+  copies = false,
+): ContainerCreateOptions {
   return {
     Image: image,
     // No agent takes it for an app, whatever labels the image has.
@@ -273,7 +283,7 @@ export function fillContainerBody({ image = '', labels }: UnitSpec, volume?: { s
     Entrypoint: ['never-started'],
     HostConfig: {
       NetworkMode: 'none',
-      Mounts: volume ? [volumeMount({ ...volume, readOnly: false }, labels, false)] : [],
+      Mounts: [volumeMount({ ...volume, readOnly: false }, labels, false, copies)],
     },
   };
 }

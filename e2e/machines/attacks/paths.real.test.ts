@@ -291,20 +291,14 @@ test("the files of an image reach an empty volume with their owners, and never t
   const volumes = [{ source: 'seeded', target: '/link', read_only: true }];
   await deployer.apply([scripted('seeder', 'cd /seed; stat -c %u:%g . a1; ls | wc -l; echo end', { image: 'localhost/seed:1', volumes })]);
   assert.equal(await printed('seeder'), '7:8\n7:8\n3001\n');
-  // Docker has not written to the volume itself, where the app could have put a device in place of a file.
-  const mounted = await machine.must(`docker events --since 1 --until 0s --filter type=volume --filter volume=seeded --filter event=mount`);
-  assert.match(mounted, /destination=\/link/);
-  assert.doesNotMatch(mounted, /photoncloud-fill/);
+  // For an archive, Docker would load libraries of the image as root.
+  assert.equal(await machine.must('docker events --since 1 --until 0s --filter event=archive-path'), '');
   assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-fill'), '');
 });
 
 test('a copy from an image that fails leaves no container, and does not block its volume', async () => {
-  await machine.must('docker build --network none -t localhost/magic:1 -', {
-    input: `FROM ${busyboxImage}\nRUN mkdir /BZh; seq 999999 >/BZh/a\n`,
-  });
-  // Docker takes an archive that begins with this name for a compressed one.
-  await deployer.apply([scripted('magic', '', { image: 'localhost/magic:1', volumes: [{ source: 'magic', target: '/BZh' }] })]);
-  await refusal('magic', /copy \/BZh of the image/);
+  await deployer.apply([scripted('magic', '', { volumes: [{ source: 'magic', target: '/bin/busybox' }] })]);
+  await refusal('magic', /copy \/bin\/busybox of the image/);
   await deployer.apply([scripted('magic', 'ls /v; echo empty; echo end', { volumes: [{ source: 'magic', target: '/v' }] })]);
   assert.equal(await printed('magic'), 'empty\n');
   assert.equal(await machine.must('docker ps --all --quiet --filter name=photoncloud-fill'), '');

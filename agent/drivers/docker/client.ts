@@ -18,7 +18,7 @@ export const usedApi: Readonly<Record<string, readonly string[]>> = {
   NETWORKS: ['GET', 'POST', 'DELETE'],
   PING: ['GET'],
   VERSION: ['GET'],
-  VOLUMES: ['GET', 'DELETE'],
+  VOLUMES: ['GET', 'POST', 'DELETE'],
 };
 
 export interface EngineRequest {

@@ -79,10 +79,10 @@ test('an attached client gets the output that follows the end of its input', asy
 });
 
 test('commands in containers and unlisted families are refused, and then the end of the test fails', async () => {
-  const paths = ['/v1.41/volumes', '/containers/1/exec', '/exec/1/start'];
+  const paths = ['/v1.41/info', '/containers/1/exec', '/exec/1/start'];
   for (const path of paths) assert.equal((await answerTo({ method: 'POST', path })).statusCode, 403);
   engine.closeAllConnections();
   await new Promise((resolve) => engine.close(resolve));
   assert.equal((await answerTo({ path: '/info' })).statusCode, 503, 'the engine is gone');
-  await assert.rejects(proxy.close(), /POST \/v1.41\/volumes to Docker, but docs\/settings.md does not list VOLUMES with POST/);
+  await assert.rejects(proxy.close(), /POST \/v1.41\/info to Docker, but docs\/settings.md does not list INFO with POST/);
 });

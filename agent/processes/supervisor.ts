@@ -145,14 +145,13 @@ class Starter implements LocalStarter {
   }
 
   async endForgotten(): Promise<string[]> {
-    const tokens = new Map<string, string>();
-    for (const { process: found, token, name } of this.#forgotten()) {
-      tokens.set(token, name);
-      kill(found.pid, 'SIGTERM');
-    }
+    const forgotten = this.#forgotten();
+    const tokens = new Map(forgotten.map(({ name, token }) => [token, name]));
+    const seen = forgotten.map(({ process: found }) => found);
+    for (const { pid } of seen) kill(pid, 'SIGTERM');
     const until = this.#clock.monotonic() + forgottenGraceMs;
     while (this.#forgotten().length > 0 && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
-    for (const [token, name] of tokens) await this.#endFamily({ name, token, boot: bootId() });
+    for (const [token, name] of tokens) await this.#endFamily({ name, token, boot: bootId() }, seen);
     return [...tokens.values()].sort();
   }
 
@@ -582,15 +581,15 @@ class Starter implements LocalStarter {
   }
 
   /** Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left. */
-  async #endFamily(state: Omit<StateFile, 'spec'>): Promise<void> {
+  async #endFamily(state: Omit<StateFile, 'spec'>, seen: readonly KernelProcess[] = []): Promise<void> {
     if (state.boot !== bootId()) return;
     const until = this.#clock.monotonic() + killTimeoutMs;
     for (;;) {
       if (state.pid !== undefined && this.#running(state)) kill(-state.pid, 'SIGKILL');
-      const left = [
-        ...processesWith(tokenVariable, state.token).map((found) => found.pid),
-        ...this.#cgroups.members(this.#group(state.name)),
-      ];
+      // A process that exits loses its token with its memory, and its ports only after that.
+      const exiting = seen.filter(({ pid, startTime }) => isAlive(pid, startTime));
+      seen = [...new Map([...exiting, ...processesWith(tokenVariable, state.token)].map((found) => [found.pid, found])).values()];
+      const left = [...seen.map(({ pid }) => pid), ...this.#cgroups.members(this.#group(state.name))];
       for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
       if (left.length === 0 && !this.#running(state)) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)

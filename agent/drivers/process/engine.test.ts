@@ -258,6 +258,18 @@ describe('processes', () => {
     rmSync(emptied, { recursive: true });
   });
 
+  it('waits for a process that frees its memory, and so has lost its token', async () => {
+    const emptied = await ownDirectory('run', 'emptied');
+    const large = createProcessStarter({ dataDir: emptied, files });
+    const script = '$| = 1; $kept = "x"; $kept x= 1e9; print "full"; sleep 600';
+    const { pid, startTime } = await large.start({ name: 'large', command: 'perl', args: ['-e', script], env: {} });
+    await waitFor('the memory', async () => (await large.output('large')).text.includes('full'));
+    rmSync(join(emptied, 'processes'), { recursive: true });
+    await createProcessStarter({ dataDir: emptied, files }).endForgotten();
+    assert.equal(isAlive(pid, startTime), false);
+    rmSync(emptied, { recursive: true });
+  });
+
   it('never adopts a process with another boot id or start time', async () => {
     const running = await starter().start(shell('reused', 'sleep 600'));
     const file = join(dataDir, 'processes', 'reused.json');

@@ -47,7 +47,7 @@ export function volumeLabelsOf({ cluster, node }: UnitLabels): Record<string, st
   return { [labelNames.cluster]: cluster, [labelNames.node]: node };
 }
 
-/** An existing volume keeps its own labels. `copies`: Docker copies the image's files into it; only for `copyFromImage`. */
+/** An existing volume keeps its own labels. `copies`: Docker copies the image's files into it; only for a fill. */
 function volumeMount(
   { readOnly, source, target }: UnitSpec['volumes'][number],
   unit: UnitLabels,

@@ -14,7 +14,7 @@ import { dockerClient } from './client.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
-import { copyFromImage, fillVolumes } from './fill.ts';
+import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/state/archives.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
@@ -69,6 +69,8 @@ const newerApi = { apiVersion: 'v1.44', release: 25 };
 const questionTimeoutMs = 15_000;
 /** Under load an engine needs seconds for each create or start. */
 const workFactor = 8;
+/** The files of an image or of an archive may have many gigabytes. */
+const fillTimeoutMs = 3_600_000;
 const inspectAtOnce = 16;
 /** How long to wait for the removal of a container, or until its name is free. */
 const lingerMs = 8_000;
@@ -128,6 +130,7 @@ class DockerEngine implements ContainerEngine {
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
   readonly #targets: MountTargets;
+  readonly #fills: VolumeFills;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -164,6 +167,7 @@ class DockerEngine implements ContainerEngine {
     });
     this.networks = new DockerNetworks(this.#work, options);
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
+    this.#fills = new VolumeFills(dockerClient({ socketPath, timeout: fillTimeoutMs }), this.volumes, options.archives);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -257,11 +261,12 @@ class DockerEngine implements ContainerEngine {
     const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
     const ofImage = spec.imageVolumes ? imageVolumesOf(spec, await this.images.configOf(spec.image)) : [];
     const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
+    const image = await this.images.localName(spec.image);
     const id = await this.#targets.forCreate(whole, async () => {
-      await fillVolumes(this.#work, this.#options.archives, whole);
+      await this.#fills.fromArchives({ ...whole, image });
       return this.volumes.marking(ofImage, () =>
         this.#mounts.forCreate(whole, async (safe) => {
-          await copyFromImage(this.#work, safe);
+          await this.#fills.fromImage({ ...safe, image });
           return this.#createWithFiles(safe, secretEnv);
         }),
       );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
@@ -12,7 +12,8 @@ import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { fillContainerBody } from './container-spec.ts';
-import { fillVolumes } from './fill.ts';
+import { VolumeFills } from './fill.ts';
+import { DockerVolumes } from './volumes.ts';
 
 test('a failed or interrupted fill leaves nothing and is repeated, but never into a volume that an app may have', async (t) => {
   const top = mkdtempSync(join(tmpdir(), 'photoncloud-fill-'));
@@ -21,11 +22,17 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   t.after(() => handle.stop());
   await ensureBenchImage(handle);
   const [docker, archives] = [new Docker({ socketPath: handle.socketPath }), new Archives(join(top, 'archives'))];
+  const { cluster: clusterId, node: nodeId } = unitSpec({}).labels;
+  const fills = new VolumeFills(
+    docker,
+    new DockerVolumes(docker, { clusterId, nodeId, host: () => Promise.resolve(hostname()) }),
+    archives,
+  );
   const fill = async (bytes: Buffer, isSent = true): Promise<void> => {
     const [content, sentFor] = [sha256Hex(bytes), { stack: 'shop', slot: 'shop-db/0' }];
     if (isSent) await archives.add({ volume: 'sent', sha256: content, bytes: bytes.length }, Readable.from([bytes]));
     const volumes = [{ source: 'sent', target: '/data', readOnly: false, content, sentFor }];
-    await fillVolumes(docker, archives, unitSpec({ image: benchImage, volumes }));
+    await fills.fromArchives(unitSpec({ image: benchImage, volumes }));
   };
   const left = async () => [await docker.listContainers({ all: true }), (await docker.listVolumes()).Volumes.map(({ Name }) => Name)];
   mkdirSync(join(top, 'data'));
@@ -52,4 +59,31 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   await docker.createVolume({ Name: `${name}.slot-0` });
   await fill(archive);
   assert.deepEqual([await left(), readFileSync(file).length], [[[], ['sent']], 100_000]);
+
+  // The answer is lost, and Docker creates the volume only after the agent has cleaned up.
+  await docker.getVolume('sent').remove();
+  const lost = t.mock.method(docker, 'createContainer', () => Promise.reject(new Error('socket hang up')));
+  await assert.rejects(fill(archive), /fill the volume sent/);
+  lost.mock.restore();
+  await docker.createContainer(lost.mock.calls[0]?.arguments[0] as Docker.ContainerCreateOptions);
+  await fill(archive);
+  assert.deepEqual([await left(), readFileSync(file).length], [[[], ['sent']], 100_000]);
+
+  // A person has created a volume with that name since the crash.
+  await docker.getVolume('sent').remove();
+  for (const Name of ['sent', `${name}.slot-0`]) await docker.createVolume({ Name });
+  writeFileSync(file, 'of a person');
+  await fill(archive);
+  assert.deepEqual([await left(), readFileSync(file, 'utf8')], [[[], ['sent']], 'of a person']);
+
+  // A running container writes to an empty volume while Docker copies the files of the image.
+  await docker.createVolume({ Name: 'used' });
+  const used = (await docker.getVolume('used').inspect()).Mountpoint;
+  const create = docker.createContainer.bind(docker);
+  t.mock.method(docker, 'createContainer', (options: Docker.ContainerCreateOptions) => {
+    writeFileSync(join(used, 'hosts'), 'of the app');
+    return create(options);
+  });
+  await fills.fromImage(unitSpec({ image: benchImage, volumes: [{ source: 'used', target: '/etc', readOnly: false }] }));
+  assert.deepEqual([readdirSync(used), readFileSync(join(used, 'hosts'), 'utf8')], [['hosts'], 'of the app']);
 });

@@ -14,91 +14,112 @@ import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { fillContainerBody, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
+import type { DockerVolumes } from './volumes.ts';
 
-/**
- * Also ends each fill of these volumes that was interrupted. Throws `process_failed` if an archive is missing. The caller must create no
- * other container with these volumes meanwhile.
- */
-export async function fillVolumes(docker: Docker, archives: Archives | undefined, spec: UnitSpec): Promise<void> {
-  for (const { content: sha256, sentFor, source: volume, target } of spec.volumes) {
-    if (volume.startsWith('/')) continue;
-    await orDiscard(docker, volume, `fill the volume ${volume}`, async () => {
-      await discard(docker, volume);
-      if (sha256 === undefined || (await exists(docker.getVolume(volume)))) return;
-      const file = await archives?.find({ volume, sha256 });
-      if (file === undefined)
-        throw new PhotonError('process_failed', `this node has not received the files for ${target}`, { next: howToSend(sentFor) });
-      const { marker, to } = partsOf(docker, volume);
-      // At a known path, a link or a volume of the image would divert the files.
-      const directory = `/.photoncloud-fill-${randomUUID()}`;
-      await docker.createVolume({ Name: marker.name });
-      await docker.createContainer({ name: to.id, ...fillContainerBody(spec, { source: volume, target: `${directory}/${archiveRoot}` }) });
-      await to.putArchive(createReadStream(file), { path: directory });
-      await removeIfPresent(to);
-      await marker.remove();
-      await archives?.remove({ volume, sha256 });
-    });
+/** The caller must create no other container with the volumes of a spec while one of these methods runs. */
+export class VolumeFills {
+  readonly #docker: Docker;
+  readonly #volumes: DockerVolumes;
+  readonly #archives: Archives | undefined;
+
+  /** `docker`: its timeout must allow for a copy of many files. */
+  constructor(docker: Docker, volumes: DockerVolumes, archives: Archives | undefined) {
+    this.#docker = docker;
+    this.#volumes = volumes;
+    this.#archives = archives;
+  }
+
+  /** Also ends each fill of these volumes that was interrupted. Throws `process_failed` if an archive is missing. */
+  async fromArchives(spec: UnitSpec): Promise<void> {
+    for (const { content: sha256, sentFor, source: volume, target } of spec.volumes) {
+      if (volume.startsWith('/')) continue;
+      await this.#orDiscard(volume, `fill the volume ${volume}`, async ({ marker, to }) => {
+        await this.#discard(volume);
+        if (sha256 === undefined || (await exists(this.#docker.getVolume(volume)))) return removeIfPresent(marker);
+        const file = await this.#archives?.find({ volume, sha256 });
+        if (file === undefined)
+          throw new PhotonError('process_failed', `this node has not received the files for ${target}`, { next: howToSend(sentFor) });
+        // At a known path, a link or a volume of the image would divert the files.
+        const directory = `/.photoncloud-fill-${randomUUID()}`;
+        const mount = { source: volume, target: `${directory}/${archiveRoot}` };
+        await this.#docker.createVolume({ Name: marker.name });
+        await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount) });
+        await to.putArchive(createReadStream(file), { path: directory });
+        await removeIfPresent(to);
+        await marker.remove();
+        await this.#archives?.remove({ volume, sha256 });
+      });
+    }
+  }
+
+  /**
+   * Copies the image's files at the target of each empty volume into it. Docker follows any link that a running container puts there, so it
+   * copies into another volume. To export them as an archive, it would load the image's NSS libraries as root. Call `fromArchives` first.
+   */
+  async fromImage(spec: UnitSpec): Promise<void> {
+    for (const { hidesImage, source: volume, target } of spec.volumes) {
+      if (hidesImage || volume.startsWith('/')) continue;
+      await this.#orDiscard(volume, `copy ${target} of the image into the volume ${volume}`, async ({ marker, to }) => {
+        const isNew = !(await exists(this.#docker.getVolume(volume)));
+        if (isNew) {
+          await this.#docker.createVolume({ Name: marker.name });
+          await this.#docker.createVolume({ Name: volume, Labels: volumeLabelsOf(spec.labels) });
+        }
+        const found = await this.#volumes.directoryOf(volume);
+        const directory = found !== undefined && (await isEmpty(found)) ? found : undefined;
+        if (!isNew && directory === undefined) return;
+        // Without a source, Docker creates a volume that only this container has.
+        const mount = { source: directory === undefined ? volume : '', target: normalizePath(target) };
+        await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount, true) });
+        const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
+        // A running container may have written to it during the copy.
+        if (directory !== undefined && filled && (await isEmpty(directory))) await moveEntries(filled.Source, directory);
+        await removeIfPresent(to);
+        if (isNew) await marker.remove();
+      });
+    }
+  }
+
+  #partsOf(volume: string): Parts {
+    const name = `photoncloud-fill-${sha256Hex(volume).slice(0, 24)}`;
+    // No service can use the name of the marker.
+    return { to: this.#docker.getContainer(name), marker: this.#docker.getVolume(`${name}.slot-0`) };
+  }
+
+  /** Removes the container of a fill, and a volume that is filled only in part. Docker refuses that while it still works on one of them. */
+  async #discard(volume: string): Promise<void> {
+    const { marker, to } = this.#partsOf(volume);
+    await removeIfPresent(to);
+    if ((await exists(marker)) && (await this.#volumes.isOwn(volume))) await this.#docker.getVolume(volume).remove();
+  }
+
+  async #orDiscard(volume: string, what: string, work: (parts: Parts) => Promise<void>): Promise<void> {
+    const parts = this.#partsOf(volume);
+    try {
+      await work(parts);
+    } catch (error) {
+      // Without an answer, or with a name in use, Docker may still create the volume: then only the marker says that it is not filled.
+      const isOver = ![undefined, 409].includes(statusOf(error));
+      await this.#discard(volume)
+        .then(() => (isOver ? removeIfPresent(parts.marker) : undefined))
+        .catch(() => undefined);
+      throw error instanceof PhotonError ? error : engineError(error, what);
+    }
   }
 }
 
-/**
- * Copies the image's files at the target of each empty volume into it. Docker follows any link that a running container puts there, so it
- * copies into another volume. Its archives are no way: it would load the image's NSS libraries as root. Call `fillVolumes` first.
- */
-export async function copyFromImage(docker: Docker, spec: UnitSpec): Promise<void> {
-  for (const { hidesImage, source: volume, target } of spec.volumes) {
-    if (hidesImage || volume.startsWith('/')) continue;
-    await orDiscard(docker, volume, `copy ${target} of the image into the volume ${volume}`, async () => {
-      const { marker, to } = partsOf(docker, volume);
-      const isNew = !(await exists(docker.getVolume(volume)));
-      if (isNew) {
-        await docker.createVolume({ Name: marker.name });
-        await docker.createVolume({ Name: volume, Labels: volumeLabelsOf(spec.labels) });
-      }
-      const directory = await emptyDirectoryOf(docker.getVolume(volume));
-      if (!isNew && directory === undefined) return;
-      // Without a source, Docker creates a volume that only this container has.
-      const mount = { source: directory === undefined ? volume : '', target: normalizePath(target) };
-      await docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount, true) });
-      const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
-      if (directory !== undefined && filled) await moveEntries(filled.Source, directory);
-      await removeIfPresent(to);
-      if (isNew) await marker.remove();
-    });
-  }
+interface Parts {
+  /** The container through which Docker fills the volume. It may appear minutes after its creation began. */
+  to: Docker.Container;
+  /** It says that the volume is not filled yet. */
+  marker: Docker.Volume;
 }
 
-/** `to`: the container through which Docker fills the volume. */
-function partsOf(docker: Docker, volume: string) {
-  const name = `photoncloud-fill-${sha256Hex(volume).slice(0, 24)}`;
-  // It says that the volume is not filled yet. A container could appear minutes after its creation began. No service can use this name.
-  return { to: docker.getContainer(name), marker: docker.getVolume(`${name}.slot-0`) };
-}
-
-/** Removes what a fill has left, and a volume that is filled only in part. Docker refuses that while it still works on one of them. */
-async function discard(docker: Docker, volume: string): Promise<void> {
-  const { marker, to } = partsOf(docker, volume);
-  await removeIfPresent(to);
-  if (!(await exists(marker))) return;
-  if (await exists(docker.getVolume(volume))) await docker.getVolume(volume).remove();
-  await marker.remove();
-}
-
-async function orDiscard(docker: Docker, volume: string, what: string, work: () => Promise<void>): Promise<void> {
+/** False also if the agent can't read it. */
+async function isEmpty(path: string): Promise<boolean> {
+  const directory = await opendir(path).catch(() => undefined);
   try {
-    await work();
-  } catch (error) {
-    await discard(docker, volume).catch(() => undefined);
-    throw error instanceof PhotonError ? error : engineError(error, what);
-  }
-}
-
-/** Undefined also if the agent can't read it, or if Docker mounts something there. */
-async function emptyDirectoryOf(volume: Docker.Volume): Promise<string | undefined> {
-  const { Driver: driver, Mountpoint: path, Options: options } = await volume.inspect();
-  const directory = driver === 'local' && Object.keys(options ?? {}).length === 0 ? await opendir(path).catch(() => undefined) : undefined;
-  try {
-    return (await directory?.read()) === null ? path : undefined;
+    return (await directory?.read()) === null;
   } finally {
     await directory?.close();
   }
@@ -108,16 +129,17 @@ async function emptyDirectoryOf(volume: Docker.Volume): Promise<string | undefin
 async function moveEntries(from: string, to: string): Promise<void> {
   const { gid, mode, uid } = await stat(from);
   const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);
+  // Otherwise it is as Docker creates a volume: the image may lack the directory.
+  if (uid !== 0 || gid !== 0 || mode !== 0o40755) {
+    await chown(to, uid, gid);
+    await chmod(to, mode);
+  }
   for (const name of await readdir(from, 'buffer')) await rename(below(from, name), below(to, name));
-  // As Docker creates a volume: the image may lack the directory.
-  if (uid === 0 && gid === 0 && mode === 0o40755) return;
-  await chown(to, uid, gid);
-  await chmod(to, mode);
 }
 
-/** `v` removes only volumes without a name. */
-async function removeIfPresent(container: Docker.Container): Promise<void> {
-  if (await exists(container)) await container.remove({ v: true });
+/** `v` removes only the container's volumes without a name. */
+async function removeIfPresent(thing: Docker.Container | Docker.Volume): Promise<void> {
+  if (await exists(thing)) await ('id' in thing ? thing.remove({ v: true }) : thing.remove());
 }
 
 function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): string {

@@ -53,7 +53,7 @@ export class DockerVolumes implements VolumeStore {
     return written;
   }
 
-  /** Calls `create`, and marks the volumes that it has created as unwritten. Docker copies the image's files into them meanwhile. */
+  /** Calls `create`, and marks the volumes that it has created as unwritten. They get the image's files meanwhile. */
   async marking<T>(volumes: UnitSpec['volumes'], create: () => Promise<T>): Promise<T> {
     if (volumes.length === 0) return create();
     const existing = (): Promise<EngineVolume[]> => this.#select(({ name }) => volumes.some(({ source }) => source === name));
@@ -81,23 +81,38 @@ export class DockerVolumes implements VolumeStore {
 
   /**
    * Throws `process_failed` unless a container may mount this volume: an external one must exist, any other must be a plain volume of this
-   * cluster, or missing. Docker creates a missing one with the cluster's label. Returns the directory of the cluster's volume, if that exists.
+   * cluster, or missing. Returns the directory of the cluster's volume, if that exists.
    */
   async checkUse(name: string, isExternal: boolean): Promise<string | undefined> {
-    const found = await this.#docker
-      .getVolume(name)
-      .inspect()
-      .catch((error: unknown) => (statusOf(error) === 404 ? undefined : Promise.reject(engineError(error, `inspect the volume ${name}`))));
+    const found = await this.#inspect(name);
     if (isExternal && !found)
       throw new PhotonError('process_failed', `the external volume ${name} does not exist on this node`, {
         next: `Create it there with docker volume create ${name}, or choose its node with placement`,
       });
     if (isExternal || !found) return undefined;
-    const isPlain = found.Driver === 'local' && Object.keys(found.Options ?? {}).length === 0;
-    if (isPlain && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
+    if (isPlain(found) && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
     throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {
       next: "Choose another name. To use its data, set external: true for it in run.volumes, which needs an operator's grant",
     });
+  }
+
+  /** Whether the volume exists, and this node's agent has created it. */
+  async isOwn(name: string): Promise<boolean> {
+    const found = await this.#inspect(name);
+    return found !== undefined && this.#isOwn(found);
+  }
+
+  /** Undefined if the volume is missing, if Docker mounts something there, or if Docker runs on another machine. */
+  async directoryOf(name: string): Promise<string | undefined> {
+    const found = await this.#inspect(name);
+    return found && isPlain(found) && (await this.#options.host()) === hostname() ? found.Mountpoint : undefined;
+  }
+
+  #inspect(name: string): Promise<Docker.VolumeInspectInfo | undefined> {
+    return this.#docker
+      .getVolume(name)
+      .inspect()
+      .catch((error: unknown) => (statusOf(error) === 404 ? undefined : Promise.reject(engineError(error, `inspect the volume ${name}`))));
   }
 
   #isOwn({ Labels: labels }: Docker.VolumeInspectInfo): boolean {
@@ -105,6 +120,10 @@ export class DockerVolumes implements VolumeStore {
     const { cluster, node } = labelsOf(labels);
     return cluster === clusterId && node === nodeId;
   }
+}
+
+function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspectInfo): boolean {
+  return driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
 /** Beside the volume's directory: no container sees it, and Docker deletes it with the volume. */

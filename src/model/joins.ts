@@ -2,7 +2,8 @@
 import type { Run } from './generated.ts';
 import { normalizePath } from './path.ts';
 
-const networkFiles = ['/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
+/** Docker mounts these in every container. */
+export const networkFiles = ['/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
 
 /** Whether Docker mounts this file of a container into each container that joins its network, and writable. */
 export function isNetworkFile(target: string): boolean {

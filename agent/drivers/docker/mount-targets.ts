@@ -1,16 +1,17 @@
-// Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14).
+// Keeps an old runc from mounting anything of an app over /dev, /proc or /sys of its container (ADR 14), and Docker from opening a device
+// or a FIFO as its /etc/passwd.
 // Guarantees: an agent that is root checks each start, with the files that the container has by then. No other container with one of its
-// volumes is created or started between the check and the end of the start. If the check fails, only a current runc starts it.
+// volumes is created or started between the check and the end of the start.
 import { existsSync } from 'node:fs';
-import { mkdir, readlink, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
+import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { type TargetMount, targetProblem } from '#plan/access/mount-targets.ts';
+import { type TargetMount, targetProblem, userFileProblem } from '#plan/access/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
 import type { UnitSpec } from '#platform/ports.ts';
-import { resolvConfTarget } from './container-spec.ts';
 import { engineError } from './errors.ts';
 import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
@@ -23,9 +24,9 @@ interface Mount extends TargetMount {
   volume?: string | undefined;
 }
 
-/** Docker mounts these in every container. */
-const dockerFiles = ['/etc/hostname', '/etc/hosts', resolvConfTarget];
 const initFile = '/sbin/docker-init';
+/** Docker keeps a whole line of /etc/group in memory. */
+const mostUserBytes = 16 * 1024 * 1024;
 
 /** Has an empty file for each shared volume, and for each container that has shared a namespace. */
 const sharedDirectory = '/run/photoncloud-shared-volumes';
@@ -43,19 +44,19 @@ export class MountTargets {
     this.#filesDirectory = filesDirectory;
   }
 
-  /** Calls `start` if runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
+  /** Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and `unit_broken`. */
   async forStart(found: Docker.ContainerInspectInfo, start: () => Promise<void>): Promise<void> {
     const mounts = this.#mountsOf(found);
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
-    const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !dockerFiles.includes(target));
+    const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !networkFiles.includes(target));
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev.
-    if (!hasOwn && !existsSync(join(sharedDirectory, found.Id))) return start();
+    const hasTargets = hasOwn || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
-      await this.#check(found, mounts);
+      await this.#check(found, mounts, hasTargets ? await this.#oldRunc() : undefined);
       await start();
     });
   }
@@ -84,40 +85,50 @@ export class MountTargets {
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),
     ];
-    const others = dockerFiles.filter((path) => !own.some(({ target }) => target === path));
+    const others = networkFiles.filter((path) => !own.some(({ target }) => target === path));
     return [...own, ...others.map((target) => ({ target, isGranted: false }))];
   }
 
-  async #check(found: Docker.ContainerInspectInfo, mounts: Mount[]): Promise<void> {
-    // Asked each time, so that an update of runc needs no restart.
+  /** Its version, if it is old. Asked each time, so that an update of runc needs no restart. */
+  async #oldRunc(): Promise<string | undefined> {
     const answer = await this.#docker.version().catch((error: unknown) => Promise.reject(engineError(error, 'read the version of runc')));
     const version = runcVersionOf(answer);
-    if (isRuncFixed(version)) return;
-    const { LowerDir: lower, UpperDir: upper } = (found.GraphDriver?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
-    const layers = lower && upper ? [upper, ...lower.split(':')] : [];
-    // Through such a file, the other container could put a link at a target after the check.
-    if (upper && layers[1] && (await isLayerInUse(upper, layers[1])))
-      throw new PhotonError('unit_broken', `could not start the container safely with runc ${version}: another one keeps its files open`);
-    const problem = await this.#problemOf(found.Id, layers, mounts).catch(
-      (error: Error) => `the agent can't check its mounts: ${error.message}`,
-    );
-    if (problem === undefined) return;
-    throw new PhotonError('process_failed', `could not start the container safely with runc ${version}: ${problem}`, {
-      next: `Change the mounts or the image, or ${adviceOn('runc_old')}`,
-    });
+    return isRuncFixed(version) ? undefined : version;
   }
 
-  async #problemOf(id: string, layers: readonly string[], mounts: Mount[]): Promise<string | undefined> {
+  /** Checks the targets of the mounts only with `oldRunc`. */
+  async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], oldRunc: string | undefined): Promise<void> {
+    const { LowerDir: lower, UpperDir: upper } = (found.GraphDriver?.Data ?? {}) as { LowerDir?: string; UpperDir?: string };
+    const layers = lower && upper ? [upper, ...lower.split(':')] : [];
+    // Docker has another storage driver, or runs on another machine.
+    if (oldRunc === undefined && !(upper && existsSync(upper))) return;
+    // Through such a file, the other container could change the layer after the check.
+    if (found.State.Status !== 'created' && upper && layers[1] && (await isLayerInUse(upper, layers[1])))
+      throw new PhotonError('unit_broken', 'could not start the container safely: another one keeps its files open');
+    const refusal = await this.#refusalOf(found.Id, layers, mounts, oldRunc).catch((error: Error) =>
+      unsafe(`the agent can't check its files: ${error.message}`, oldRunc),
+    );
+    if (refusal) throw refusal;
+  }
+
+  async #refusalOf(id: string, layers: readonly string[], mounts: Mount[], oldRunc: string | undefined): Promise<PhotonError | undefined> {
     if (layers.length === 0) throw new Error('Docker does not use the storage driver overlay2');
-    return this.#mounts.withLayers(id, layers, (root) =>
-      targetProblem(mounts, {
+    return this.#mounts.withLayers(id, layers, async (root) => {
+      const ofUsers = await userFileProblem(
+        (path) => linkAt(`${root}/${path}`),
+        (path) => isHarmless(root + path),
+      );
+      if (ofUsers !== undefined) return unsafe(`its ${ofUsers}`, undefined);
+      if (oldRunc === undefined) return undefined;
+      const ofTargets = await targetProblem(mounts, {
         linkAt: async (mount, path) => {
           const directory = mount ? mount.source : root;
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
         isShared: ({ volume }) => volume !== undefined && existsSync(join(sharedDirectory, volume)),
-      }),
-    );
+      });
+      return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
+    });
   }
 
   /**
@@ -147,6 +158,25 @@ export class MountTargets {
   }
 }
 
+function unsafe(problem: string, oldRunc: string | undefined): PhotonError {
+  if (oldRunc === undefined)
+    return new PhotonError('process_failed', `could not start the container safely: ${problem}`, {
+      next: 'Correct the image. If the app has changed the file, replace its container with photoncloud-ctl rollout restart',
+    });
+  return new PhotonError('process_failed', `could not start the container safely with runc ${oldRunc}: ${problem}`, {
+    next: `Change the mounts or the image, or ${adviceOn('runc_old')}`,
+  });
+}
+
+async function isHarmless(path: string): Promise<boolean> {
+  const found = await lstat(path).catch((error: unknown) => (isMissing(error) ? undefined : Promise.reject(error)));
+  return !found || (found.isFile() && found.size <= mostUserBytes);
+}
+
+function isMissing(error: unknown): boolean {
+  return ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
+}
+
 function volumesOf({ Mounts: mounts }: { Mounts: readonly { Name?: string | undefined }[] }): string[] {
   return mounts.flatMap(({ Name: name }) => name || []);
 }
@@ -161,7 +191,7 @@ async function linkAt(path: string): Promise<string | undefined> {
     // With other bytes, the text would name another file than the link does.
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(await readlink(path, 'buffer'));
   } catch (error) {
-    if (['EINVAL', 'ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'EINVAL') return undefined;
     throw error;
   }
 }

@@ -75,13 +75,14 @@ export async function withLayers<T>(name: string, layers: readonly string[], use
 }
 
 /**
- * Whether an overlay with this top layer still exists. One that Docker has unmounted does, while any process keeps a file of it open.
+ * Whether an overlay with this top layer may still exist. One that Docker has unmounted does, while any process keeps a file of it open.
  * With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So nothing is mounted. Needs root.
  */
 export async function isLayerInUse(upper: string, lower: string): Promise<boolean> {
   const options = `index=on,lowerdir=${lower},upperdir=${upper},workdir=/proc`;
   const { error } = await runTool('mount', ['--no-mtab', '--types', 'overlay', '--options', options, 'photoncloud', lower]);
-  return /busy|already mounted|in-use/i.test(error);
+  // Only the refusal of the `workdir` shows that the layer is free.
+  return !/wrong fs type|same mount|invalid argument/i.test(error);
 }
 
 async function unmount(directory: string): Promise<void> {

@@ -255,7 +255,7 @@ test('with an old runc, no mount goes into a volume that a joiner may hold open'
   await refusal('pod-main', oldRunc('the mount at /app/inner is inside the shared volume at /app'));
 });
 
-test('with an old runc, a container whose files another one keeps open is replaced, and any other is restarted', async () => {
+test('a container whose files another one keeps open is replaced, and any other is restarted', async () => {
   const inPod = (name: string, script: string, run: Manifest): Manifest => ({ ...scripted(name, script, run), stack: 'duo' });
   const holder = inPod('duo-holder', 'exec 7</proc/1/root; echo runs; echo end', { join: { service: 'duo-main', pid: true } });
   await deployer.apply([inPod('duo-main', 'echo runs; echo end', {})]);
@@ -294,6 +294,21 @@ test("the files of an image reach an empty volume with their owners, and never t
   // For an archive, Docker would load libraries of the image as root.
   assert.equal(await machine.must('docker events --since 1 --until 0s --filter event=archive-path'), '');
   assert.equal(await machine.must('ls /srv/victim; docker ps --all --quiet --filter name=photoncloud-fill'), '');
+});
+
+test('a container that turns its /etc/passwd or /etc/group into a FIFO or a device does not start again', async () => {
+  const linked = await imageWith(
+    'linked',
+    'RUN mkdir -p /etc; rm -f /etc/passwd; echo root:x:0:0::/:/bin/sh >/users; ln -s /users /etc/passwd',
+  );
+  await deployer.apply([
+    scripted('fifo', 'rm /users; mkfifo /users; exit 1', { image: linked }),
+    scripted('device', 'rm -f /etc/group; mknod /etc/group c 1 3; exit 1'),
+    scripted('honest', 'echo runs; echo end', { image: linked }),
+  ]);
+  await refusal('fifo', /its \/etc\/passwd is not a regular file/);
+  await refusal('device', /its \/etc\/group is not a regular file/);
+  assert.equal(await printed('honest'), 'runs\n');
 });
 
 test('a copy from an image that fails leaves no container, and does not block its volume', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isRuncFixed, runcVersionOf } from '#plan/shared/runc.ts';
-import { targetProblem } from './mount-targets.ts';
+import { targetProblem, userFileProblem } from './mount-targets.ts';
 
 /** A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: targets. */
 function problemOf(targets: string[], links: Record<string, string> = {}, shared: string[] = []): Promise<string | undefined> {
@@ -54,4 +54,16 @@ test('only versions of runc with the fixes count as current', () => {
   const fixed = ['1.2.8', '1.2.10', '1.3.3-0ubuntu1~24.04.2', '1.4.0-rc.3', '1.4.0', '1.4.1', '1.5.0-rc.1', '2.0.0'];
   const old = ['1.0.0~rc93+ds1', '1.1.5+ds1', '1.1.15', '1.2.7', '1.3.2', '1.4.0-rc.2', runcVersionOf({})];
   assert.deepEqual([...fixed, ...old].filter(isRuncFixed), fixed);
+});
+
+test('the files of users are refused if they, or the ends of their links, are not regular files', async () => {
+  const problem = (links: Record<string, string>, special: string): Promise<string | undefined> =>
+    userFileProblem(
+      (path) => Promise.resolve(links[path]),
+      (path) => Promise.resolve(path !== special),
+    );
+  assert.equal(await problem({ 'etc/passwd': '../nix/passwd' }, '/etc/passwd'), undefined);
+  assert.match((await problem({}, '/etc/group')) ?? '', /^\/etc\/group is not a regular file/);
+  assert.match((await problem({ etc: '/a', 'a/passwd': '../../fifo' }, '/fifo')) ?? '', /^\/etc\/passwd is not a regular file/);
+  assert.equal(await problem({ 'etc/passwd': '/dev/disk' }, ''), '/etc/passwd leads into /dev/disk');
 });

@@ -1,4 +1,4 @@
-// Decides whether an old runc may mount what a container has (ADR 14). Pure: the caller reads the links.
+// Decides whether an old runc may mount what a container has (ADR 14), and whether Docker may read its users. Pure: the caller reads the links.
 // Guarantees: follows links as runc does, through the container's own files and the mounts that come before. Accepts only targets that stay
 // outside of /dev, /proc and /sys, where runc uses files as root, and that no running container can replace meanwhile.
 import { isNetworkFile } from '#model/joins.ts';
@@ -50,6 +50,22 @@ export async function targetProblem<Mount extends TargetMount>(
       next.push(found);
     }
     placed.push(...next);
+  }
+  return undefined;
+}
+
+/**
+ * Why Docker must not open /etc/passwd or /etc/group of a stopped container, as it does as root at each start; undefined if it may.
+ * `isHarmless`: whether nothing is at this path, which has no link, or a small regular file.
+ */
+export async function userFileProblem(
+  linkAt: (path: string) => Promise<string | undefined>,
+  isHarmless: (path: string) => Promise<boolean>,
+): Promise<string | undefined> {
+  for (const target of ['/etc/passwd', '/etc/group']) {
+    const found = await follow({ target, isGranted: false }, [], { linkAt: (_mount, path) => linkAt(path), isShared: () => false });
+    if (typeof found === 'string') return `${target} ${found}`;
+    if (!(await isHarmless(found.place))) return `${target} is not a regular file of a usual size`;
   }
   return undefined;
 }

@@ -264,7 +264,7 @@ class DockerEngine implements ContainerEngine {
     const image = await this.images.localName(spec.image);
     const id = await this.#targets.forCreate(whole, async () => {
       await this.#fills.fromArchives({ ...whole, image });
-      return this.volumes.marking(ofImage, () =>
+      return this.volumes.marking(whole.volumes, () =>
         this.#mounts.forCreate(whole, async (safe) => {
           await this.#fills.fromImage({ ...safe, image });
           return this.#createWithFiles(safe, secretEnv);

@@ -1,11 +1,13 @@
 // Named volumes of the Docker engine.
 // Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
 // and none that a container uses, running or not.
-import { rm, stat, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
+import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
+import { volumePrefixOf } from '#model/slot-volumes.ts';
 import type { EngineVolume, UnitSpec, VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
@@ -21,6 +23,8 @@ export interface DockerVolumesOptions {
 export class DockerVolumes implements VolumeStore {
   readonly #docker: Docker;
   readonly #options: DockerVolumesOptions;
+  /** New volumes that have no mark yet. Docker lists their container before that. */
+  readonly #unmarked = new Set<string>();
 
   constructor(docker: Docker, options: DockerVolumesOptions) {
     this.#docker = docker;
@@ -49,20 +53,25 @@ export class DockerVolumes implements VolumeStore {
   async withData(isSelected: (name: string) => boolean): Promise<string[]> {
     const written: string[] = [];
     for (const { name, path } of await this.#select((volume) => isSelected(volume.name)))
-      if (path === undefined || !(await isUnwritten(path))) written.push(name);
+      if (!this.#unmarked.has(name) && (path === undefined || !(await isUnwritten(path)))) written.push(name);
     return written;
   }
 
-  /** Calls `create`, and marks the volumes that it has created as unwritten. They get the image's files meanwhile. */
+  /** Calls `create`, which creates and fills the missing volumes, and marks those without a name of their own as unwritten. */
   async marking<T>(volumes: UnitSpec['volumes'], create: () => Promise<T>): Promise<T> {
-    if (volumes.length === 0) return create();
-    const existing = (): Promise<EngineVolume[]> => this.#select(({ name }) => volumes.some(({ source }) => source === name));
-    const before = (await existing()).map(({ name }) => name);
-    const result = await create();
-    // Without its mark, a volume counts as written.
-    for (const { name, path } of await existing().catch(() => []))
-      if (path !== undefined && !before.includes(name)) await writeFile(markOf(path), '').catch(() => undefined);
-    return result;
+    const names = volumes.map(({ source }) => source).filter((source) => volumePrefixOf(source) !== undefined);
+    if (names.length === 0) return create();
+    const before = await this.#select(({ name }) => names.includes(name));
+    const added = names.filter((name) => !before.some((one) => one.name === name));
+    for (const name of added) this.#unmarked.add(name);
+    try {
+      return await create();
+    } finally {
+      // Without its mark, a volume counts as written.
+      for (const { path } of await this.#select(({ name }) => added.includes(name)).catch(() => []))
+        if (path !== undefined) await mark(path).catch(() => undefined);
+      for (const name of added) this.#unmarked.delete(name);
+    }
   }
 
   async remove(name: string): Promise<boolean> {
@@ -131,14 +140,26 @@ function markOf(path: string): string {
   return join(path, '../photoncloud-unwritten');
 }
 
-/** The directory itself does not count: many entrypoints change its owner. */
+/**
+ * Differs after any change of an entry, whatever the clock does; undefined if it can't be read. The directory itself does not count: many
+ * entrypoints change its owner.
+ */
+async function fingerprintOf(path: string): Promise<string | undefined> {
+  const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-printf', '%i %C@ %s %P\\0']).catch(() => undefined);
+  return found?.status === 0 ? sha256Hex(found.out) : undefined;
+}
+
+async function mark(path: string): Promise<void> {
+  const fingerprint = await fingerprintOf(path);
+  if (fingerprint !== undefined) await writeFile(markOf(path), fingerprint);
+}
+
 async function isUnwritten(path: string): Promise<boolean> {
-  const mark = markOf(path);
-  if (!(await stat(mark).catch(() => undefined))) return false;
-  const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-cnewer', mark, '-printf', 'x', '-quit']).catch(() => undefined);
-  if (found?.status === 0 && found.out === '') return true;
+  const marked = await readFile(markOf(path), 'utf8').catch(() => undefined);
+  if (marked === undefined) return false;
+  if (marked === (await fingerprintOf(path))) return true;
   // Each later check would read the same directories again.
-  await rm(mark, { force: true });
+  await rm(markOf(path), { force: true });
   return false;
 }
 

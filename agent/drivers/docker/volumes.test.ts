@@ -1,0 +1,54 @@
+// Which volumes count as written, with real directories.
+import assert from 'node:assert/strict';
+import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import type Docker from 'dockerode';
+import { volumeAt } from '#model/slot-volumes.ts';
+import { DockerVolumes } from './volumes.ts';
+
+const name = volumeAt('shop_db', '/data');
+
+/** A new volume with a file of its image. */
+async function filledVolume(t: TestContext) {
+  const top = mkdtempSync(join(tmpdir(), 'photoncloud-volumes-'));
+  t.after(() => rmSync(top, { recursive: true }));
+  const path = join(top, '_data');
+  const listVolumes = () => Promise.resolve({ Volumes: existsSync(path) ? [{ Name: name, Mountpoint: path, Labels: {} }] : [] });
+  const volumes = new DockerVolumes({ listVolumes } as unknown as Docker, {
+    clusterId: 'demo',
+    nodeId: 'a',
+    host: () => Promise.resolve(hostname()),
+  });
+  const written = (): Promise<string[]> => volumes.withData(() => true);
+  const mounts = [{ source: name, target: '/data', readOnly: false }];
+  const meanwhile = await volumes.marking(mounts, () => {
+    mkdirSync(path);
+    writeFileSync(join(path, 'file'), 'of the image');
+    return written();
+  });
+  return { meanwhile, path, written, createAgain: () => volumes.marking(mounts, () => Promise.resolve()) };
+}
+
+test('a volume with the files of its image is unwritten, also during its creation and with another mode', async (t) => {
+  const { meanwhile, path, written } = await filledVolume(t);
+  chmodSync(path, 0o700);
+  assert.deepEqual([meanwhile, await written()], [[], []]);
+});
+
+test('a deleted, changed or new file counts, also after the clock was set back and in the next container', async (t) => {
+  const changes = [
+    (path: string) => rmSync(join(path, 'file')),
+    (path: string) => appendFileSync(join(path, 'file'), 'more'),
+    (path: string) => writeFileSync(join(path, 'new'), ''),
+  ];
+  for (const change of changes) {
+    const { createAgain, path, written } = await filledVolume(t);
+    const future = new Date('2100-01-01');
+    utimesSync(join(path, '../photoncloud-unwritten'), future, future);
+    change(path);
+    await createAgain();
+    assert.deepEqual(await written(), [name]);
+  }
+});

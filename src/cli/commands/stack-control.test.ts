@@ -147,19 +147,22 @@ test('run gives a deployer no input, and says so', async () => {
   assert.equal(agents.opened, 0);
 });
 
-test('if the agent refuses the connection, run deletes its job, and runs the command without input', async () => {
+/** Runs a command whose connection fails with this error. A second job, without input, is interrupted. */
+async function runFailing(failure: PhotonError) {
   const stop = new AbortController();
   const agents = new MemoryAgents();
-  agents.openDebug = () => Promise.reject(new PhotonError('policy_refused', 'policy.exec'));
+  agents.openDebug = () => Promise.reject(failure);
   const context = await shop({ signal: stop.signal, openAgents: agents.openAgents });
-  const nextJob = async (isAttached: boolean): Promise<Service> => {
-    for (; ; await context.clock.sleep(10)) {
-      const jobs = (await services(context)).filter(({ name }) => name.includes('-run-'));
-      if (jobs[0] && jobs.every(({ run }) => (run?.attached === true) === isAttached)) return jobs[0];
+  const jobs = async (): Promise<Service[]> => (await services(context)).filter(({ name }) => name.includes('-run-'));
+  const nextJob = async (isAttached: boolean): Promise<Service | undefined> => {
+    for (; !stop.signal.aborted; await context.clock.sleep(10)) {
+      const found = await jobs();
+      if (found[0] && found.every(({ run }) => (run?.attached === true) === isAttached)) return found[0];
     }
+    return undefined;
   };
   const act = async (): Promise<void> => {
-    const { name: service } = await nextJob(true);
+    const { name: service } = (await nextJob(true)) ?? assert.fail();
     await context.clock.sleep(1000);
     const [{ value } = assert.fail()] = (await context.store.list(prefixOf('demo', 'job-run', service))).kvs;
     const job = { run_id: (JSON.parse(value) as JobRun).run_id, index: 0, attempt: 1 };
@@ -168,8 +171,26 @@ test('if the agent refuses the connection, run deletes its job, and runs the com
     await nextJob(false);
     stop.abort();
   };
-  assert.equal((await settle(context, Promise.all([ctl(context, 'run', 'db', 'sh'), act()])))[0], 130);
-  assert.match(context.printed.err, /the command gets no input and no terminal: policy.exec/);
+  const running = ctl(context, 'run', 'db', 'sh')
+    .catch((thrown: PhotonError) => thrown)
+    .finally(() => stop.abort());
+  const [result] = await settle(context, Promise.all([running, act()]));
+  assert.deepEqual(await jobs(), []);
+  return { result, said: context.printed.err };
+}
+
+test('if the agent refuses the connection, run deletes its job, and runs the command without input', async () => {
+  const { result, said } = await runFailing(new PhotonError('policy_refused', 'policy.exec'));
+  assert.equal(result, 130);
+  assert.match(said, /the command gets no input and no terminal: policy.exec/);
+});
+
+test('if the connection fails for another reason, run deletes its job, and fails', async () => {
+  for (const code of ['api_unreachable', 'api_denied'] as const) {
+    const { result } = await runFailing(new PhotonError(code, 'the cause'));
+    assert.ok(result instanceof PhotonError);
+    assert.deepEqual([result.exitCode, result.message], [1, 'could not connect to the container, so the command has not run: the cause']);
+  }
 });
 
 test('node label sets and removes labels, and keeps the others', async () => {

@@ -32,7 +32,7 @@ import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
 
-/** The command has not started, because the person can't be connected to it. It can still run without `attach`. */
+/** The command has not started, because a role, a policy or the driver allows no connection to it. It can still run without `attach`. */
 export class NotAttached extends PhotonError {
   constructor(why: string) {
     super('unsupported', why);
@@ -148,7 +148,7 @@ async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun):
   return run && isOver(run) ? run : undefined;
 }
 
-/** Undefined if the run has ended before its container was ready, or the signal fired. Throws `NotAttached`. */
+/** Undefined if the run has ended before its container was ready, or the signal fired. Throws `NotAttached` only for a refusal. */
 async function* connect<Channel>(
   context: OpContext,
   agents: Agents<Channel>,
@@ -158,13 +158,13 @@ async function* connect<Channel>(
   const signal = AbortSignal.any([context.signal, over.signal]);
   let task: PlacedInstance | undefined;
   // Only the agent knows when the container waits for its connection.
-  const ask = async (): Promise<Channel | NotAttached | undefined> => {
+  const ask = async (): Promise<Channel | PhotonError | undefined> => {
     for (let tries = 1; !signal.aborted; ) {
       try {
         if (task) return await agents.openDebug(task, context.signal);
       } catch (thrown) {
-        const { code, message } = asPhotonError(thrown);
-        if (code !== 'not_found' && !signal.aborted) return new NotAttached(message);
+        const error = asPhotonError(thrown);
+        if (error.code !== 'not_found' && !signal.aborted) return error;
         tries++;
       }
       await context.clock.sleep(Math.min(tries * connectAgainMs.step, connectAgainMs.most), signal).catch(() => undefined);
@@ -178,8 +178,10 @@ async function* connect<Channel>(
     over.abort();
   }
   const answer = await asked;
-  if (answer instanceof NotAttached) throw answer;
-  return answer;
+  if (!(answer instanceof PhotonError)) return answer;
+  const { code, message, next = 'Run the command again' } = answer;
+  if (code === 'policy_refused') throw new NotAttached(message);
+  throw new PhotonError(code, `could not connect to the container, so the command has not run: ${message}`, { next, cause: answer });
 }
 
 /** Waits until the task runs or has ended: until then, the message of the run says what it waits for. `see` gets its instance. */

@@ -2,14 +2,15 @@
 // Guarantees: each step starts at the open directory of the previous one, and the kernel follows no link. The caller gets the file that was
 // checked, whatever its name leads to later. Opening reads nothing and never waits, also not for a FIFO.
 import { constants, type Stats } from 'node:fs';
-import { type FileHandle, mkdir, open, readFile, readlink, realpath, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readFile, readlink, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import { harmlessFiles, parseAccess } from '#plan/access/host-access.ts';
 import { normalizePath } from '#model/path.ts';
 import { type Directory, isSystemDirectory, mayFollow } from '#plan/access/links.ts';
-import { mayCreate, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
+import { mayCreate } from '#plan/access/new-directories.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
+import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import { refused } from '#agent/policy.ts';
 
 /** `policy.host_access`; undefined allows everything. */
@@ -106,12 +107,7 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
 /** Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile. */
 async function createDirectory({ field, path }: PathUse, ceiling: Ceiling, held: string, whole: string): Promise<void> {
   await checkCeiling({ kind: 'write', path, field }, whole, ceiling);
-  const listed = await readFile('/etc/fstab', 'utf8').catch((error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? '' : Promise.reject(error),
-  );
-  const expected = await Promise.all(mountPointsIn(listed).map((point) => realpath(point).catch(() => point)));
-  const mounted = mountPointsIn(await readFile('/proc/self/mounts', 'utf8'));
-  const point = unmountedAbove([normalizePath(path), whole], expected, mounted);
+  const point = await unmountedDiskOf([normalizePath(path), whole]);
   if (point !== undefined)
     throw new PhotonError('process_failed', `${field}: ${path} is missing, and ${point} of /etc/fstab is not mounted`, {
       next: `Mount it on the node: mount ${point}`,

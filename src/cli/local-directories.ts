@@ -3,8 +3,8 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { realpath, stat } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { lstat, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join, relative } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts';
 import { bytesText } from '#model/bytes.ts';
@@ -12,6 +12,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
 import { isWithin } from '#plan/access/host-access.ts';
 import { exchange } from '#platform/net/http-request.ts';
+import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from './options.ts';
 
 /** The directories of this machine, and the containers of the Docker that the environment names. */
@@ -56,8 +57,19 @@ async function* read(path: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-function isMissing(path: string): Promise<boolean> {
-  return stat(path).then(
+/** False if it may be on a disk of the table that is not mounted, also behind a link. */
+export async function isMissing(path: string, table?: string): Promise<boolean> {
+  let above = path;
+  while (await isAbsent(above)) above = dirname(above);
+  try {
+    return above !== path && (await unmountedDiskOf([join(await realpath(above), relative(above, path))], table)) === undefined;
+  } catch {
+    return false;
+  }
+}
+
+function isAbsent(path: string): Promise<boolean> {
+  return lstat(path).then(
     () => false,
     ({ code }: NodeJS.ErrnoException) => code === 'ENOENT',
   );

@@ -112,7 +112,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   data_unrecorded: (_, { nodes, volume }) =>
     `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
   data_unreported: (_, { volume }) =>
-    `repair or delete these nodes; one that runs has too many volumes to report, so delete unused ones; or name its node: photoncloud-ctl volume bind ${volume} NODE`,
+    `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',
@@ -220,7 +220,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   api_unreachable: reachSigner,
   api_denied: "the controller's log shows why it does not sign for this node",
   restarting: ({ output }) => `read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
-  join_waits: (_, { service }) => `photoncloud-ctl why ${service}`,
+  join_waits: (_, { service }) =>
+    `it starts as soon as it can join ${service}; if it keeps waiting, check that service: photoncloud-ctl why ${service}`,
   join_lost: 'nothing: the agent starts it again, and it joins the next container',
   vanished: 'check what removes containers or processes on its node',
   pre_stop: 'nothing: the agent stops the app after the answer',

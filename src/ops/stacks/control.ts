@@ -13,6 +13,7 @@ import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, 
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
+import { withStoppedDependencies } from '#plan/stacks/start.ts';
 import type { MessageEvent } from './events.ts';
 import { findStack } from './records.ts';
 
@@ -64,27 +65,21 @@ function start(context: OpContext, name: string): Promise<Changed> {
   return changeRecord(context, 'service', [name], ({ stopped: _stopped, ...service }) => service);
 }
 
-/** With the stopped services of the stack for which they wait. */
-async function* withDependencies(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
+async function* selectToStart(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const named = yield* selectPermanent(context, part);
-  if (!part.services?.length) return named;
-  const all = yield* selectPermanent(context, { stack: part.stack });
-  const found = new Map(named.map((one) => [one.name, one]));
-  for (const { after = [], after_started: started = [], run } of found.values())
-    for (const one of all) if (one.stopped && [...after, ...started, run?.join?.service].includes(one.name)) found.set(one.name, one);
-  return [...found.values()];
+  return part.services?.length ? withStoppedDependencies(named, yield* selectPermanent(context, { stack: part.stack })) : named;
 }
 
 /** Ends a stop, also that of their dependencies. Throws `GrantNeeded`. */
 export async function* startStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
-  const services = yield* withDependencies(context, part);
+  const services = yield* selectToStart(context, part);
   for (const service of services) await checkGranted(context, service);
   return await inOrder(services, ({ name }) => start(context, name));
 }
 
 /** Replaces all instances in rollouts, and starts stopped services. Throws as `restartService`. */
 export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
-  const services = yield* withDependencies(context, part);
+  const services = yield* selectToStart(context, part);
   for (const service of services) {
     if (updateOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);

@@ -39,7 +39,7 @@ export async function* convertRecords(
     ...(stack !== undefined && { stack }),
   };
   const first = convertCompose(input);
-  const imageVolumes = imageVolumesOf(bundle, first, running);
+  const imageVolumes = volumesByImage(bundle, first, running);
   const places = place && !isRefused(first) && { places: yield* place(first) };
   const result = convertCompose({ ...input, imageVolumes, ...places });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
@@ -50,7 +50,7 @@ export async function* convertRecords(
   return { ...result, services };
 }
 
-function imageVolumesOf(bundle: ComposeBundle, converted: Conversion, running: readonly Service[]): Map<string, ImageVolumes> {
+function volumesByImage(bundle: ComposeBundle, converted: Conversion, running: readonly Service[]): Map<string, ImageVolumes> {
   const keeping = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
   const of = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,

@@ -12,7 +12,7 @@ import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { isWithin } from '#plan/access/host-access.ts';
-import { decidePlace, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
+import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
 import type { MessageEvent } from './events.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
@@ -21,7 +21,7 @@ export interface LocalDirectories {
   measure(path: string): Promise<Omit<VolumeArchive, 'volume'>>;
   /** The archive that `measure` describes, unless the files have changed. */
   read(path: string): AsyncIterable<Uint8Array>;
-  /** False if that is unknown. */
+  /** False if that is unknown, as on a disk that is not mounted. */
   isMissing(path: string): Promise<boolean>;
   /** Names of the running containers that may write to it. */
   writers(path: string): Promise<string[]>;
@@ -74,7 +74,7 @@ export async function* placePaths(
     if (state === 'filled' && !one.isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent) placed.transfers.push({ name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
     const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
-    const filled = one.isWritten ? ', filled once from this machine; with :ro, each change is sent' : ', filled from this machine';
+    const filled = one.isWritten ? ', filled once from this machine; later local changes are not sent' : ', filled from this machine';
     if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ''}` };
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
@@ -115,20 +115,18 @@ async function measure(directories: LocalDirectories, { isWritten, kind, name, p
   });
 }
 
-/** An operator expects that a granted service reads the local files, but a deployer may have written others into the volume. */
+/** Throws `invalid_argument` if a grant would newly cover a volume that does not have the local files. */
 export function refuseUnsent(stack: string, grants: readonly GrantChange[], { unsent }: Placed): void {
-  for (const { after, before, service } of grants) {
-    const isAdded = (access: string): boolean => after?.access.includes(access) === true && !before?.access.includes(access);
-    const [volume, name] = [...unsent].find(([source]) => isAdded(`data:${source}`)) ?? [];
-    if (volume === undefined) continue;
-    const problem = `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
-    throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
-      where: nameOf('service', [service]),
-      next:
-        'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
-        `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
-    });
-  }
+  const [found] = newlyGranted(unsent, grants);
+  if (!found) return;
+  const { name, service, volume } = found;
+  const problem = `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
+  throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
+    where: nameOf('service', [service]),
+    next:
+      'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
+      `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
+  });
 }
 
 function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<string, Place>): Generator<MessageEvent> {

@@ -92,6 +92,21 @@ export function nodesFor({ path }: RelativePath, facts: PlaceFacts): string[] {
   return facts.nodes.filter((node) => users.some((service) => mayRun(service, node, facts))).map(({ node_id: id }) => id);
 }
 
+/**
+ * The volumes of `unsent`, which has the name of each path by its volume, that these changes add to a grant. An operator expects that a
+ * granted service reads the local files, but a deployer may have written others.
+ */
+export function newlyGranted(
+  unsent: ReadonlyMap<string, string>,
+  changes: readonly { service: string; before?: Grant | undefined; after?: Grant | undefined }[],
+): { service: string; volume: string; name: string }[] {
+  return changes.flatMap(({ after, before, service }) =>
+    [...unsent]
+      .filter(([volume]) => after?.access.includes(`data:${volume}`) && !before?.access.includes(`data:${volume}`))
+      .map(([volume, name]) => ({ service, volume, name })),
+  );
+}
+
 function usersOf(path: string, { desired }: PlaceFacts): Service[] {
   return desired.filter(({ run }) => run?.volumes?.some(({ source }) => source === path));
 }

@@ -1,0 +1,11 @@
+// Decides which services of a stack `stack start` and `stack restart` affect. Pure.
+import { dependenciesOf } from '#model/defaults.ts';
+import type { Service } from '#model/generated.ts';
+
+/** The named services, and the stopped ones for which they wait, also through other stopped ones. */
+export function withStoppedDependencies(named: readonly Service[], all: readonly Service[]): Service[] {
+  const found = new Map(named.map((one) => [one.name, one]));
+  for (const service of found.values())
+    for (const one of all) if (one.stopped && dependenciesOf(service).includes(one.name)) found.set(one.name, one);
+  return [...found.values()];
+}

@@ -56,11 +56,29 @@ test('each replica keeps the volumes of its image, and those without a name, thr
   await first.must(`docker build --network none -t ${image} -`, { input: `FROM ${busyboxImage}\n${steps}\n` });
   const keys = { image, scale: 2, volumes: ['/srv/kept/db:/db', '/srv/kept/app:/app', '/app/modules'] };
   await deploy(admin, 'kept', '/srv/kept', keys);
+  const bound = async (): Promise<number | undefined> =>
+    (await admin.ctl(['volume', 'list', '-o', 'json'])).stdout.match(/"kept-app\/\d"/g)?.length;
+  // The two directories of each slot.
+  assert.equal(await bound(), 4);
   await inside('kept', 'echo row >>/db/data/table; echo own >>/app/modules/file');
   await deploy(admin, 'kept', '/srv/kept', { ...keys, environment: { VERSION: '2' } });
   assert.equal(await inside('kept', 'echo $VERSION; cat /db/data/table /app/modules/file'), '2\nrow\nimage\nown\n'.repeat(2));
   const { stdout } = await admin.ctl(['volume', 'list']);
   assert.equal(stdout.match(/^kept_app\.at\.db_data_\w{8}(\.slot-1)? .* kept-app +yes$/gm)?.length, 2, stdout);
+  assert.equal(await bound(), 8);
+});
+
+test('a volume without a name binds its slot only after a change, such as a deleted file', async () => {
+  const { admin } = cluster;
+  const isBound = async (): Promise<boolean> => (await admin.ctl(['volume', 'list', '-o', 'json'])).stdout.includes('"unnamed-app/0"');
+  const keys = { volumes: ['/www'] };
+  await deploy(deployer, 'unnamed', '/srv/unnamed', keys);
+  // The last report of the first instance follows a check of its volume.
+  await deploy(deployer, 'unnamed', '/srv/unnamed', { ...keys, environment: { VERSION: '2' } });
+  assert.equal(await isBound(), false);
+  assert.equal(await inside('unnamed', 'rm /www/healthz && echo deleted'), 'deleted\n');
+  await deploy(deployer, 'unnamed', '/srv/unnamed', { ...keys, environment: { VERSION: '3' } });
+  assert.equal(await isBound(), true);
 });
 
 test('a user that is not root reads a secret, and its own file with mode 0600', async () => {

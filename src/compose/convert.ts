@@ -197,7 +197,7 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   }
   const rest = { ...(mode && { mode }), ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };
   // With a writable volume, the previous instance always stops first.
-  const isStartFirst = update?.order === 'start-first' && dataVolumes(others.run).length > 0;
+  const isStartFirst = update?.order === 'start-first' && (dataVolumes(others.run).length > 0 || others.run?.volume_paths !== undefined);
   if (isStartFirst)
     scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
   if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))

@@ -1,5 +1,6 @@
 // Mounts that a service has without naming them: those of `volumes_from`, and the volumes that its image declares.
-// Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the image.
+// Guarantees: as with Docker, its own mounts have precedence over those of other services, and these over those of the image. A volume
+// without a name counts as one of the image, unless another service shares it.
 import type { Run } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
 import { unmountedPaths } from '#model/slot-volumes.ts';
@@ -28,7 +29,8 @@ export function withImpliedVolumes(
   askers: readonly string[] = [],
 ): Run {
   const { run = {} } = record;
-  const [volumes, files] = [[...(run.volumes ?? [])], [...(run.files ?? [])]];
+  const { volumes: own = [], ...rest } = run;
+  const [volumes, files] = [[...own], [...(run.files ?? [])]];
   const targets = (): string[] => [
     ...[...volumes, ...(run.secret_files ?? [])].map(({ target }) => target),
     ...[...files, ...(run.tmpfs ?? [])].map(({ path }) => path),
@@ -60,6 +62,15 @@ export function withImpliedVolumes(
     itemsOf(one.scope.keys.get('volumes_from')).some((item) => textOf(item).split(':')[0] === scope.service),
   );
   if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
-  const kept = (wasKept || !paths || unmounted.length > 0) && { image_volumes: volumePrefix(scope) };
-  return { ...run, ...(volumes.length > 0 && { volumes }), ...kept, ...(files.length > 0 && { files }) };
+  const isUnnamed = ({ read_only: isReadOnly, source, target }: (typeof volumes)[number]): boolean =>
+    !isLent && !isReadOnly && source === slotVolume(target, scope).source;
+  const [named, added] = [volumes.filter((one) => !isUnnamed(one)), volumes.filter(isUnnamed).map(({ target }) => target)];
+  const isKept = wasKept || !paths || unmounted.length + added.length > 0;
+  return {
+    ...rest,
+    ...(named.length > 0 && { volumes: named }),
+    ...(isKept && { image_volumes: volumePrefix(scope) }),
+    ...(added.length > 0 && { volume_paths: [...(run.volume_paths ?? []), ...added] }),
+    ...(files.length > 0 && { files }),
+  };
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/generated.ts';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { inputOf, type ComposeBundle } from './bundle.ts';
 import { convertCompose } from './convert.ts';
 import { describeFinding } from './file/findings.ts';
@@ -37,10 +38,11 @@ test('a volume that binds a directory mounts this directory, which must exist', 
   assert.deepEqual([runs['web']?.volumes, lines], [[{ source: '/srv/a', target: '/a', must_exist: true }], []]);
 });
 
-test('anonymous volumes belong to the slot, and those of the image are left to the agent unless all have a mount', () => {
-  const anonymous = convert(web('"/srv/a:/app", /app/modules')).runs['web']?.volumes;
-  assert.match(anonymous?.[1]?.source ?? '', /^app_web\.at\.app_modules_[0-9a-f]{8}$/);
-  assert.equal(anonymous?.[1]?.per_slot, true);
+test('volumes without a name count as those of the image, which are left to the agent unless all have a mount', () => {
+  const { image_volumes: prefix, volume_paths: added, volumes } = convert(web('"/srv/a:/app", /app/modules')).runs['web'] ?? {};
+  assert.deepEqual([volumes, prefix, added], [[{ source: '/srv/a', target: '/app' }], 'app_web', ['/app/modules']]);
+  assert.equal(convert(web('/data')).runs['web']?.volumes, undefined);
+  assert.match(convert(web('/proc/sys')).lines.join(), /is refused: .*\/dev, \/proc or \/sys/);
   const kept = (paths?: string[]): unknown => convert(web('"/srv/a:/app"'), {}, { web: paths }).runs['web']?.image_volumes;
   assert.deepEqual([kept(['/app/', '/dev/x']), kept(['/app/modules']), kept(undefined)], [undefined, 'app_web', 'app_web']);
 });
@@ -60,6 +62,12 @@ test("volumes_from shares all volumes of another service, also its image's, unle
     { source: '/srv/a', target: '/a', read_only: true },
     { source: runs['db']?.volumes?.[2]?.source, target: '/data', read_only: true },
   ]);
+});
+
+test('both records name a volume without a name that volumes_from shares', () => {
+  const { runs } = convert('services: { db: { image: db, volumes: [/data] }, backup: { image: b, volumes_from: [db] } }');
+  const shared = { source: volumeAt('app_db', '/data'), target: '/data' };
+  assert.deepEqual([runs['db']?.volumes, runs['backup']?.volumes], [[{ ...shared, per_slot: true }], [shared]]);
 });
 
 test('a file that others cannot read keeps its mode and owner, and a note says that it goes into the store', () => {

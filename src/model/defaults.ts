@@ -286,6 +286,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
       ...(content && { content }),
     })),
     ...(run.image_volumes !== undefined && { image_volumes: run.image_volumes }),
+    ...(run.volume_paths?.length && { volume_paths: run.volume_paths.toSorted() }),
     ...(run.host_port !== undefined && { host_port: run.host_port }),
     ...(run.publish?.length && { publish: publicationsOf(run) }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),

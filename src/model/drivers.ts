@@ -29,6 +29,7 @@ export const driverFields = [
   'sandbox',
   'working_dir',
   'image_volumes',
+  'volume_paths',
   'files',
   'tmpfs',
   'ipv6',

@@ -407,6 +407,14 @@ export interface Run {
    */
   image_volumes?: string;
   /**
+   * Further paths that `image_volumes` keeps, as if the image declared each as a `VOLUME`.
+   *
+   * @maxItems 32
+   *
+   * Items: Absolute path inside the container.
+   */
+  volume_paths?: string[];
+  /**
    * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
   host_port?: number;

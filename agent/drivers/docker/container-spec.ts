@@ -63,12 +63,12 @@ function volumeMount(
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
 }
 
-/** The volumes that the image declares, and at whose paths the container has no mount. */
+/** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
 export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
   const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, volumes } = spec;
   if (!names) return [];
   const mounted = [...[...volumes, ...secretFiles].map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path)];
-  return unmountedPaths(Object.keys(declared ?? {}), mounted).map((target) => ({
+  return unmountedPaths([...Object.keys(declared ?? {}), ...names.paths], mounted).map((target) => ({
     source: volumeOfSlot(volumeAt(names.prefix, target), names.slot),
     target,
     readOnly: false,

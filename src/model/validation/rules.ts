@@ -240,6 +240,12 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
   for (const field of ['files', 'tmpfs'] as const)
     for (const [at, { path }] of (run[field] ?? []).entries()) mounts.push({ path: `$.run.${field}[${at}].path`, target: path });
   for (const [at, { source, target = source }] of (run.devices ?? []).entries()) mounts.push({ path: `$.run.devices[${at}]`, target });
+  for (const [at, target] of (run.volume_paths ?? []).entries()) {
+    const path = `$.run.volume_paths[${at}]`;
+    if (run.image_volumes === undefined) refuse(path, target, 'image_volumes', 'needs run.image_volumes, which names its volume');
+    if (isRuntimePath(target)) refuse(path, target, 'runtime', 'must not put a volume at /dev, /proc or /sys; choose another path');
+    mounts.push({ path, target });
+  }
   refuseDuplicates(mounts, ({ target }) => normalizePath(target), refuse, 'is mounted twice');
   // Docker would then give a joiner the file of its target instead of its own, and writable.
   for (const [at, { path }] of (run.tmpfs ?? []).entries())

@@ -193,7 +193,7 @@ test('a volume that a deployer has written replaces no read-only directory of a 
 test("if an image can't be read, a deployer's record adds no volume to a granted service", async () => {
   const { context, deploy } = await cluster('/data', 'privileged: true, ');
   const record = prepared({ source: 'any', target: '/usr/local/bin', per_slot: true });
-  await putAs(context, key, { ...record, run: { ...record.run, image_volumes: 'prepared' } });
+  await putAs(context, key, { ...record, run: { ...record.run, image_volumes: 'prepared', volume_paths: ['/usr/bin'] } });
   const { run } = (await deploy({})).record;
-  assert.deepEqual([run?.volumes?.map(({ target }) => target), run?.image_volumes], [['/data'], 'shop_web']);
+  assert.deepEqual([run?.volumes, run?.volume_paths, run?.image_volumes], [undefined, ['/data'], 'shop_web']);
 });

@@ -380,7 +380,9 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, joining, memory }: Loc
         ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${assignment.slot ?? 0}` } }),
       }),
     ),
-    ...(run.image_volumes !== undefined && { imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 } }),
+    ...(run.image_volumes !== undefined && {
+      imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0, paths: run.volume_paths ?? [] },
+    }),
     ...(app &&
       listens(assignment) &&
       !isOnHost &&

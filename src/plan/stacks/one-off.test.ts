@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
+import { volumeAt } from '#model/slot-volumes.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from './one-off.ts';
 
@@ -65,4 +66,12 @@ test('the job gets the policies for the calls of its service, also those that de
     { ...policy('shop-web-run-a1', 'db', 'allow'), policy_id: 'shop-web-run-a1-0' },
     { ...policy('shop-web-run-a1', 'vault', 'deny'), policy_id: 'shop-web-run-a1-1' },
   ]);
+});
+
+test("the job mounts the first slot's volumes without a name", () => {
+  const { run } = jobOf({}, { ...web, run: { ...kept, image_volumes: 'shop_web', volume_paths: ['/data/modules'] } });
+  assert.deepEqual(run, {
+    ...kept,
+    volumes: [...kept.volumes, { source: volumeAt('shop_web', '/data/modules'), target: '/data/modules' }],
+  });
 });

@@ -21,13 +21,16 @@ const readOnly = 'ro,nosuid,nodev';
 const doneLine = 'the process is confined';
 const setupTimeoutMs = 60_000;
 
+/** An expression for Perl: whether Landlock can close abstract sockets, which it can from its version 6 in Linux 6.12. */
+export const hasSocketScopes = 'syscall(444, 0, 0, 1) >= 6';
+
 /**
  * A program for Perl, which every Debian has, and which can make system calls that util-linux lacks. Abstract sockets belong to the network
- * and not to files; only Landlock closes them, from its version 6 in Linux 6.12. It then runs its arguments.
+ * and not to files; only Landlock closes them. It then runs its arguments.
  */
 export const closeAbstractSockets = [
   'my ($create, $restrict, $scope) = (444, 446, pack("Q3", 0, 0, 1));',
-  'syscall($create, 0, 0, 1) < 6 or syscall($restrict, syscall($create, $scope, 24, 0), 0) == 0',
+  `!(${hasSocketScopes}) or syscall($restrict, syscall($create, $scope, 24, 0), 0) == 0`,
   'or die "could not close the abstract sockets of the machine: $!\\n";',
   'exec { $ARGV[0] } @ARGV; die "could not start $ARGV[0]: $!\\n";',
 ].join(' ');

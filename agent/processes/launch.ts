@@ -5,7 +5,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, dirname, isAbsolute, join, normalize } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
-import { closeAbstractSockets, isVisible } from './confinement.ts';
+import { closeAbstractSockets, hasSocketScopes, isVisible } from './confinement.ts';
 import { limitSockets } from './socket-families.ts';
 import { asUser } from './users.ts';
 
@@ -46,7 +46,7 @@ function restrictions(spec: ProcessSpec, confining: Confining | undefined): stri
   if (!spec.confinement) return [...drop, ...(spec.keepExit ? waiter(spec) : [])];
   const { gid, name, uid } = spec;
   if (!confining || !uid || !gid) throw new PhotonError('internal', `process ${name} cannot be confined`);
-  const scope = [helper('perl'), '-e', limitSockets(), '-e', closeAbstractSockets, '--'];
+  const scope = [helper('perl'), '-e', limitSockets(hasSocketScopes), '-e', closeAbstractSockets, '--'];
   // Nothing runs as root among the files of an app that has started.
   if ('enter' in confining)
     return [helper('nsenter'), ...confining.enter, `--setuid=${uid}`, `--setgid=${gid}`, '--', ...withoutPrivileges([]), ...scope];

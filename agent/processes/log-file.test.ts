@@ -1,6 +1,6 @@
 // The files with the output of processes: as followers read them while they are written, shortened and removed.
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { appendFileSync, chmodSync, existsSync, mkdtempSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -41,6 +41,14 @@ test('a reader continues after any line, and gets the last lines or those since 
   assert.deepEqual(textOf(await read('one', { sinceMs: 2000 })), [...lines.slice(20_000), 'no newline']);
   for (const tail of [1, 2, 25_000]) assert.deepEqual(textOf(await read('one', { tail })), [...lines, 'no newline'].slice(-tail));
   assert.equal(await files.read('none', { follow: false }, signal), undefined);
+});
+
+test('the copy of a long file does not get the mode that its process has set', async () => {
+  write('setuid', 'x'.repeat(17 * 2 ** 20));
+  chmodSync(join(dir, 'setuid.log'), 0o6755);
+  await files.look('setuid');
+  const { mode, size } = statSync(join(dir, 'setuid.log.1'));
+  assert.deepEqual([mode & 0o7777, size], [0o600, 17 * 2 ** 20]);
 });
 
 test('an empty first line does not confuse a reader that continues after it', async () => {

@@ -2,9 +2,10 @@
 // Guarantees: a position counts all bytes since the first one, also after a file was shortened. Readers get all lines in order, and learn
 // where lines are missing. A reader that is slow, or has stopped reading, affects neither the process nor other readers.
 // The caller must: call `look` about once a second while a process runs, and `forget` when its files are removed.
-import { statSync, truncateSync } from 'node:fs';
-import { appendFile, copyFile, type FileHandle, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { createReadStream, createWriteStream, statSync, truncateSync } from 'node:fs';
+import { appendFile, type FileHandle, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Clock } from '#platform/ports.ts';
 import { timestamp } from '#model/time.ts';
@@ -13,6 +14,7 @@ import { LineSplitter, type SplitLine } from '#plan/logs/lines.ts';
 
 const mostBytes = 16 * 2 ** 20;
 const chunkBytes = 65_536;
+const copyBytes = 2 ** 20;
 /** How often a reader looks for new output. */
 const readEveryMs = 200;
 /** Of the file with the times; beyond it, every second time is dropped. */
@@ -198,7 +200,9 @@ export class LogFiles {
     const [path, previous] = [this.#path(name, 'log'), this.#path(name, 'log.1')];
     let size: number;
     try {
-      await copyFile(path, previous);
+      // `copyFile` would keep the mode, which the process can make setuid.
+      const content = createReadStream(path, { end: statSync(path).size, highWaterMark: copyBytes });
+      await pipeline(content, createWriteStream(previous, { mode: 0o600 }));
       size = await moveRest(path, previous);
       extent.previousSize = extent.from;
     } catch {

@@ -4,7 +4,9 @@
 import { PhotonError } from '#model/errors.ts';
 
 /** `audit`: how the kernel names the architecture. The others are numbers of system calls. */
-const architectures: Partial<Record<string, { audit: number; seccomp: number; socket: number; socketpair: number }>> = {
+type Calls = Record<'audit' | 'seccomp' | 'socket' | 'socketpair', number>;
+
+const architectures: Partial<Record<string, Calls>> = {
   x64: { audit: 0xc000_003e, seccomp: 317, socket: 41, socketpair: 53 },
   arm64: { audit: 0xc000_00b7, seccomp: 277, socket: 198, socketpair: 199 },
 };
@@ -13,6 +15,8 @@ const ioUringSetup = 425;
 const firstOfX32 = 0x4000_0000;
 const families = { unix: 1, inet: 2, inet6: 10, netlink: 16 };
 const types = { stream: 1, datagram: 2 };
+/** A pair of these stays connected to itself. One for datagrams can send to any address. */
+const pairTypes = { stream: 1, packets: 5 };
 const protocols = { usual: 0, icmp: 1, tcp: 6, udp: 17, icmp6: 58 };
 const netlinkProtocols = { route: 0, sockets: 4 };
 /** Offsets in `seccomp_data`. The kernel reads only the lower half of these arguments. */
@@ -37,24 +41,21 @@ function allowProtocols(allowed: Record<string, number>): Instruction[] {
   return [load(fields.protocol), ...ifAny(Object.values(allowed), [allow]), fail(errors.noSuchProtocol)];
 }
 
-/** Statements for Perl that install the filter, after `no_new_privs`. Throws `process_failed` on other processors than x64 and arm64. */
-export function limitSockets(): string {
-  const calls = architectures[process.arch];
-  if (!calls)
-    throw new PhotonError('process_failed', `could not confine a process: that needs x64 or arm64, and this machine is ${process.arch}`, {
-      next: "Processes run unconfined with process.user in the agent's configuration",
-    });
-  const ofInternet = [
-    load(fields.type),
-    withoutFlags,
-    ...ifAny(Object.values(types), allowProtocols(protocols)),
-    fail(errors.noSuchProtocol),
-  ];
+function allowTypes(allowed: Record<string, number>, then: readonly Instruction[]): Instruction[] {
+  return [load(fields.type), withoutFlags, ...ifAny(Object.values(allowed), then), fail(errors.noSuchProtocol)];
+}
+
+function filterOf(calls: Calls, hasUnix: boolean): Instruction[] {
   const ofSocket = [
     load(fields.family),
-    ...ifAny([families.unix], [allow]),
-    ...ifAny([families.inet, families.inet6], ofInternet),
+    ...(hasUnix ? ifAny([families.unix], [allow]) : []),
+    ...ifAny([families.inet, families.inet6], allowTypes(types, allowProtocols(protocols))),
     ...ifAny([families.netlink], allowProtocols(netlinkProtocols)),
+    fail(errors.noSuchFamily),
+  ];
+  const ofPair = [
+    load(fields.family),
+    ...ifAny([families.unix], hasUnix ? [allow] : allowTypes(pairTypes, [allow])),
     fail(errors.noSuchFamily),
   ];
   const missing = fail(errors.noSuchCall);
@@ -64,14 +65,28 @@ export function limitSockets(): string {
     skipUnlessX32,
     missing,
     ...ifAny([ioUringSetup], [missing]),
-    ...ifAny([calls.socket, calls.socketpair], ofSocket),
+    ...ifAny([calls.socket], ofSocket),
+    ...ifAny([calls.socketpair], ofPair),
     allow,
   ];
-  const filter = [load(fields.architecture), ...ifAny([calls.audit], ofNative), missing];
+  return [load(fields.architecture), ...ifAny([calls.audit], ofNative), missing];
+}
+
+/**
+ * Statements for Perl that install the filter, after `no_new_privs`. Unless the expression `mayUseUnix` is true, the only unix sockets are
+ * connected pairs. Throws `process_failed` on other processors than x64 and arm64.
+ */
+export function limitSockets(mayUseUnix: string): string {
+  const calls = architectures[process.arch];
+  if (!calls)
+    throw new PhotonError('process_failed', `could not confine a process: that needs x64 or arm64, and this machine is ${process.arch}`, {
+      next: "Processes run unconfined with process.user in the agent's configuration",
+    });
+  const [usual, strict] = [true, false].map((hasUnix) => filterOf(calls, hasUnix).flat().join(','));
   // The flag 4 keeps older kernels from slowing the process down with a mitigation of speculative execution.
   return [
-    `my $filter = pack("(SCCL)*", ${filter.flat().join(',')});`,
-    `syscall(${calls.seccomp}, 1, 4, pack("S x6 P", ${filter.length}, $filter)) == 0`,
+    `my $filter = pack("(SCCL)*", (${mayUseUnix}) ? (${usual}) : (${strict}));`,
+    `syscall(${calls.seccomp}, 1, 4, pack("S x6 P", length($filter) / 8, $filter)) == 0`,
     'or die "could not limit the sockets of the process: $!\\n";',
   ].join(' ');
 }

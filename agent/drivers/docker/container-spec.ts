@@ -3,13 +3,14 @@
 // driver, its logs have a size limit, so that they do not fill the disk.
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/unit-names.ts';
-import { type ContainerOptions, volumeOfSlot } from '#model/defaults.ts';
+import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/defaults.ts';
 import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
 import type { Publication, Run } from '#model/generated.ts';
 import type { UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 import { isNetworkFile } from '#model/joins.ts';
 import { pinsDirectory } from './pins.ts';
+import { confinedCalls } from './system-calls.ts';
 
 export const labelNames = {
   cluster: 'photoncloud.cluster',
@@ -125,6 +126,11 @@ export function isAttached({ Config: config }: { Config: { StdinOnce: boolean } 
 const withoutProfile = { seccomp: 'seccomp=unconfined', apparmor: 'apparmor=unconfined', selinux: 'label=disable' } as const;
 const profiles = Object.keys(withoutProfile) as (keyof typeof withoutProfile)[];
 
+/** A granted capability needs Docker's own profile, which allows the calls for it. */
+function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSpec): boolean {
+  return !container?.privileged && !unconfined?.includes('seccomp') && capAdd.every((name) => dockerCapabilities.includes(name));
+}
+
 /** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
@@ -200,6 +206,8 @@ interface Circumstances {
   readsFiles: boolean;
   /** Whether the engine can make the mounts below a directory read-only. If not, a read-only mount leaves them out. */
   protectsSubmounts?: boolean;
+  /** Whether the agent's seccomp profile may replace that of the engine. */
+  replacesSeccomp?: boolean;
   healthcheck?: HealthConfig | undefined;
   /** `systemd` or `cgroupfs`. */
   cgroupDriver?: string | undefined;
@@ -208,7 +216,7 @@ interface Circumstances {
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
-  { cgroupDriver, cpus, healthcheck, logs, protectsSubmounts = false, readsFiles }: Circumstances,
+  { cgroupDriver, cpus, healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp }: Circumstances,
 ): ContainerCreateOptions {
   const { address, container = {}, dns, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
@@ -245,6 +253,7 @@ export function containerBody(
       SecurityOpt: [
         ...(sandbox.noNewPrivileges ? ['no-new-privileges'] : []),
         ...(sandbox.unconfined ?? []).map((profile) => withoutProfile[profile]),
+        ...(replacesSeccomp && hasConfinedCalls(spec) ? [confinedCalls] : []),
       ],
       ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
       ReadonlyRootfs: sandbox.readOnlyRoot,
@@ -357,7 +366,8 @@ export function debugContainerBody({ app, clusterId, command, image, nodeId, tar
       ...withoutLogs,
       CapDrop: ['ALL'],
       CapAdd: capabilities,
-      SecurityOpt: ['no-new-privileges'],
+      // The app can take over programs of the shell, so they get its filter.
+      SecurityOpt: ['no-new-privileges', ...((app.HostConfig.SecurityOpt ?? []) as string[]).filter((one) => one.startsWith('seccomp={'))],
       ...debugLimits,
     },
   };

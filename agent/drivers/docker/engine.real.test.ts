@@ -20,6 +20,7 @@ import { healthOf } from '#model/defaults.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { probeTargetOf } from '#plan/node/health/probing.ts';
 import { createDockerEngine } from './engine.ts';
+import { confinedCalls } from './system-calls.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
@@ -129,7 +130,10 @@ describe('docker', () => {
     try {
       await engine.start(id);
       const { HostConfig: host, NetworkSettings: net } = await docker.getContainer(id).inspect();
-      assert.deepEqual([host.CapDrop, host.CapAdd, host.SecurityOpt], [['ALL'], ['NET_BIND_SERVICE'], ['no-new-privileges']]);
+      assert.deepEqual(
+        [host.CapDrop, host.CapAdd, host.SecurityOpt],
+        [['ALL'], ['NET_BIND_SERVICE'], ['no-new-privileges', confinedCalls]],
+      );
       assert.deepEqual([host.PidsLimit, host.Memory, host.MemorySwap, host.NanoCpus], [64, 134_217_728, 134_217_728, 500_000_000]);
       assert.deepEqual([host.ReadonlyRootfs, Object.keys(host.Tmpfs ?? {}), host.Privileged], [true, ['/tmp'], false]);
       assert.equal(host.RestartPolicy?.Name, 'no');

@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { containerName } from '#model/unit-names.ts';
-import { canReadPrivateFiles, type EngineInfo, missingLimits } from '#plan/shared/engine-limits.ts';
+import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/shared/engine-limits.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
@@ -304,6 +304,7 @@ class DockerEngine implements ContainerEngine {
       logs,
       protectsSubmounts,
       readsFiles: canReadPrivateFiles(machine),
+      replacesSeccomp: hasUsualSeccomp(machine),
     });
     const until = this.#clock.monotonic() + lingerMs;
     for (;;) {

@@ -18,3 +18,8 @@ export function missingLimits({ MemoryLimit: memory, CpuCfsQuota: cpu, PidsLimit
 export function canReadPrivateFiles({ SecurityOptions: options = [] }: EngineInfo): boolean {
   return !options.some((option) => /^name=(selinux|userns)\b/.test(option));
 }
+
+/** Whether Docker filters system calls by its own profile. An operator's profile may be stricter than that of the agent. */
+export function hasUsualSeccomp({ SecurityOptions: options = [] }: EngineInfo): boolean {
+  return options.some((option) => /^name=seccomp,profile=(default|builtin)$/.test(option));
+}

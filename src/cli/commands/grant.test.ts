@@ -272,7 +272,7 @@ test('an instance that is registered at loopback needs each of its ports', async
   const { access, spec_sha256: spec } = (await grantIn(context, 'db')) ?? {};
   assert.deepEqual([access, spec], [['loopback:5432', 'loopback:5433', 'loopback:8080'], undefined]);
   await refused(context, () => apply(deployerOf(context), [{ ...db, extra_ports: [{ port: 2379 }] }]), /port 2379.*Ask an operator/s);
-  const direct = { ...db, name: 'direct', mesh_mode: 'none' };
+  const direct = { ...db, name: 'direct', mesh_mode: 'none', extra_ports: [] };
   await expect(apply(context, [direct, { ...instance, service: 'direct' }]), 0);
   assert.equal(await grantIn(context, 'direct'), null);
 });

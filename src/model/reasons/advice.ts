@@ -117,6 +117,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',
   port_conflict: 'give one of the instances another port, or delete it',
+  still_registered: (_, { instance }) => `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
   image_differs: ({ edit }) => `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
   grant_missing: (_, { lacks, service }) =>
     lacks === 'revision'

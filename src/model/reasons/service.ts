@@ -52,6 +52,10 @@ export const serviceReasons = {
     { instance: 'text', node: 'text', port: 'number' },
     ({ instance, node, port }) => `${instance} was written with port ${port}, which another instance on ${node} uses`,
   ),
+  still_registered: row(
+    { instance: 'text' },
+    ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
+  ),
   min_ready: row({ after_s: 'number' }, ({ after_s }) => `ready, but not for ${after_s} s yet`),
   /** `problem`: what the next instance may not do yet; `until`: when the last connection is closed. */
   waiting_for_drain: row(

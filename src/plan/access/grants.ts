@@ -102,15 +102,24 @@ export interface Registered {
 
 /** The loopback ports of a registered instance. Its sidecar connects to the node's `app_addr`; without one, callers connect to its `ip`. */
 export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
-  const ports = [instance.port, ...extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port)];
+  const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
   const addresses = [instance.ip, ...(node ? [meshModeOf(service) === 'none' ? node.ip : appAddrOf(node)] : [])];
-  return [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, ports)))];
+  return [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, instance.port, extra)))];
 }
 
 /** What an instance runs, or the ports at which it is registered. */
 export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
   const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
-  if (!managed || !run) return { access: app ? loopbackAccessOf(app.addr, [app.port, ...extra.map((one) => one.app_port)]) : [] };
+  if (!managed || !run)
+    return {
+      access: app
+        ? loopbackAccessOf(
+            app.addr,
+            app.port,
+            extra.map((one) => one.app_port),
+          )
+        : [],
+    };
   const image = digest ?? run.image;
   return {
     ...workloadOf(

@@ -47,9 +47,12 @@ export function hostAccessOf(run: Run): string[] {
   return [...new Set(access)].sort();
 }
 
-/** The host access of an instance that is registered at these ports of an address; empty unless the address is loopback. */
-export function loopbackAccessOf(address: string, ports: readonly number[]): string[] {
-  return isLoopback(address) ? [...new Set(ports.map((port) => `loopback:${port}`))].sort() : [];
+/**
+ * The host access of an instance that is registered at a port of an address. Extra ports count at any address: a deployer can add them,
+ * and a sidecar on that machine passes its firewall.
+ */
+export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
+  return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
 }
 
 /** The part of `needed` that `granted` lacks. The right to write a path includes the right to read it, but not the paths below it. */

@@ -21,7 +21,7 @@ import type { Plan } from '#plan/shared/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
-import { planBroken, planRemoved, planUngranted, planUnmanaged } from './services/unmanaged.ts';
+import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from './services/unmanaged.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -89,7 +89,7 @@ function planService(context: PlanContext, ingress: IngressPlan, name: string): 
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
   // The next plan does the rest, so that no two actions write the same instance.
-  if (endUngranted(context, name)) return;
+  if (endUngranted(context, name) || withdrawUngranted(context, name)) return;
   const report = planOne(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
   if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))

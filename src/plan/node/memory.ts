@@ -60,7 +60,7 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     if (!now.has(name)) leaving.set(name, assignment);
   }
   const table = seen.table === 'broken' ? before?.table : seen.table;
-  const known = new Set([...(before?.assignments ?? []), ...(before?.leaving ?? [])].map(instanceName));
+  const known = new Set([...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName));
   const sinceThen = new Set(before?.untouched);
   const untouched = [...seen.assignments, ...leaving.values()].flatMap((assignment) => {
     const [driver, name] = [driverOf(assignment), instanceName(assignment)];

@@ -258,7 +258,30 @@ describe('an instance that is registered at a loopback address', () => {
     assert.deepEqual(lacksOf(cluster, 'db'), ['policy_refused']);
   });
 
-  it('needs no grant at another address', () => {
-    assert.deepEqual(stateOf(register({ ...db, mesh_mode: 'none' })), ['ready', 1]);
+  it('needs no grant at another address, except for the ports that a deployer adds', () => {
+    const cluster = register({ ...db, mesh_mode: 'none' });
+    assert.deepEqual(stateOf(cluster), ['ready', 1]);
+    change(cluster, { ...db, mesh_mode: 'none', extra_ports: [{ port: 2375 }] });
+    assert.deepEqual(
+      [stateOf(cluster), cluster.instances('db')[0]?.extra_ports, lacksOf(cluster, 'db')],
+      [['ready', 1], undefined, ['grant']],
+    );
   });
+
+  const runs = { confined: { image: 'app:1' }, ungranted: { image: 'app:1', privileged: true } };
+  for (const [what, run] of Object.entries(runs))
+    for (const node of ['a', 'elsewhere'])
+      it(`on ${node}, it gets no port by a deployer's ${what} run, and still ends with its grant`, () => {
+        const cluster = register({ ...db, mesh_mode: 'none' }, { node_id: node, ip: '127.0.0.1' });
+        cluster.put('grant', grant);
+        cluster.settle();
+        const registered = (): ServiceInstance | undefined => cluster.instances('db').find(({ instance_id: id }) => id === 'db-1');
+        const before = registered();
+        assert.equal(before?.state, 'ready');
+        change(cluster, { ...db, mesh_mode: 'none', run, extra_ports: [{ port: 2375, host_port: 2375 }] });
+        assert.deepEqual(registered(), before);
+        revoke(cluster, 'db');
+        const { ip, state } = registered() ?? {};
+        assert.ok(ip !== '127.0.0.1' || state !== 'ready', `${ip} is ${state}`);
+      });
 });

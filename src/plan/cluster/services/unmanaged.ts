@@ -5,9 +5,10 @@ import { drainOf, extraPortsOf, meshModeOf, replicasOf } from '#model/defaults.t
 import type { Entry, InvalidRecord } from '#model/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/generated.ts';
 import { type Explained, explain, explainedFields, explainReason, readReason } from '#model/reasons.ts';
-import { registeredAccessOf } from '#plan/access/grants.ts';
+import { registeredAccessOf, workloadOfAssignment } from '#plan/access/grants.ts';
+import { loopbackAccessOf } from '#plan/access/host-access.ts';
 import { neverHadAgent } from '#plan/cluster/nodes/node-health.ts';
-import { grantWait, isUngranted } from './grants.ts';
+import { grantWait } from './grants.ts';
 import { appAddressOf, unmanagedAssignment, withLocalPorts } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import { sameJson } from '#model/json.ts';
@@ -35,10 +36,7 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
       else resume(context, view);
     }
   }
-  for (const [view, wait] of waits) {
-    context.blocked.push({ key: entry.key, ...wait });
-    if (wait.reason === 'grant_missing') withdraw(context, view, wait);
-  }
+  for (const wait of waits.values()) context.blocked.push({ key: entry.key, ...wait });
   for (const orphan of parts.orphans) endOrphan(context, orphan, drainOf(service));
   deleteEnded(context, parts, (view) => !view.assignment);
   keepUpToDate(
@@ -63,16 +61,44 @@ function refusalOf({ isEnding, record }: InstanceView): Explained[] {
   return reason?.code === 'policy_refused' || reason?.code === 'grant_missing' ? [explainReason(reason)] : [];
 }
 
-/** Ends calls to a registered instance without a grant. If only new ports of its service lack one, it keeps those that it has. */
-function withdraw(context: PlanContext, { assignment, entry, record }: InstanceView, wait: Explained): void {
-  if (assignment ? !isUngranted(context, assignment.record) : record.state !== 'ready') return;
-  const writes = [replace(entry, { ...record, state: 'unhealthy', ...explainedFields(wait) }), ...(assignment ? [remove(assignment)] : [])];
-  planAction(context, 'instance_grant', entry.key, 'no grant covers its loopback ports', writes);
+/**
+ * Ends calls to the registered instances whose present ports have no grant, whatever a deployer has made of their service. Returns whether
+ * it planned anything.
+ */
+export function withdrawUngranted(context: PlanContext, name: string): boolean {
+  const { assignments, instances } = context.snapshot.tables;
+  const isByHand = [...(instances.get(name)?.values() ?? [])].some(({ record }) => record.revision === undefined);
+  if (!isByHand && [...(assignments.get(name)?.values() ?? [])].every(({ record }) => record.managed)) return false;
+  const before = context.actions.length;
+  for (const view of partsOf(context, name, 0).instances) {
+    if (view.isEnding || view.gone || view.staysAsIs) continue;
+    const { assignment, entry, record } = view;
+    if (assignment ? assignment.record.managed : record.state !== 'ready' || record.revision !== undefined) continue;
+    const wait = presentWait(context, view);
+    if (wait?.reason !== 'grant_missing') continue;
+    const writes = [
+      replace(entry, { ...record, state: 'unhealthy', ...explainedFields(wait) }),
+      ...(assignment ? [remove(assignment)] : []),
+    ];
+    planAction(context, 'instance_grant', entry.key, 'no grant covers its loopback ports', writes);
+  }
+  return context.actions.length > before;
 }
 
-/** Undoes `withdraw` for an instance whose state no agent reports. */
+/** Why a registered instance must not have the ports that it has now. Those that only its service names do not count yet. */
+function presentWait(context: PlanContext, { assignment, node, record }: InstanceView): Explained | undefined {
+  const service = context.snapshot.tables.services.get(record.service)?.record;
+  const extra = (record.extra_ports ?? []).map(({ app_port: port }) => port);
+  const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
+  if (assignment) for (const one of workloadOfAssignment(assignment.record, context.reserved).access) access.add(one);
+  else if (service && !service.run)
+    for (const one of registeredAccessOf({ ...service, extra_ports: [] }, { instance: record, node: node.entry?.record })) access.add(one);
+  return grantWait(context, record.service, { access: [...access].sort() });
+}
+
+/** Undoes `withdrawUngranted` for an instance whose state no agent reports. */
 function resume(context: PlanContext, view: InstanceView): void {
-  if (!hasReason(view.record, 'grant_missing') || (view.node.entry && !neverHadAgent(view.node))) return;
+  if (!hasReason(view.record, 'grant_missing') || (view.node.entry && !neverHadAgent(view.node)) || presentWait(context, view)) return;
   const { reason: _text, reason_code: _code, reason_details: _details, ...rest } = view.record;
   planAction(context, 'instance_grant', view.entry.key, 'its loopback ports are granted', [
     replace(view.entry, { ...rest, state: 'ready' }),

@@ -1,5 +1,6 @@
 // Adopts instances of a managed service that an operator wrote by hand: pins them to their node and gives them a slot.
-// Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it.
+// Guarantees: an instance whose port is in use by another one is not adopted, and the status of the service reports it. Nor is one that
+// is registered for another program: a deployer can add `run`. No call reaches an adopted instance before its agent reports it.
 import { extraPortsOf, meshModeOf } from '#model/defaults.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
@@ -56,7 +57,12 @@ function isManual({ assignment, staysAsIs, gone, record, isEnding }: InstanceVie
   return record.slot === undefined || record.revision === undefined || assignment?.record.managed === false;
 }
 
-function whyNotAdopted(service: Service, { id, node, record }: InstanceView, use: NodeUse | undefined): BlockedSlot | undefined {
+function whyNotAdopted(
+  service: Service,
+  { assignment, id, node, record }: InstanceView,
+  use: NodeUse | undefined,
+): BlockedSlot | undefined {
+  if (assignment?.record.managed === false) return explain('still_registered', { instance: `${service.name}/${id}` });
   if (!use) return explain('node_unknown', { instance: id, node: node.id });
   const isShared = use.ports.isShared(appAddressOf(use, meshModeOf(service)), record.port);
   return isShared ? explain('port_conflict', { instance: id, node: node.id, port: record.port }) : undefined;
@@ -72,6 +78,8 @@ function adopt(
   const meshPort = meshModeOf(target.service) === 'none' ? undefined : (record.mesh_port ?? use.ports.allocate(use.node.ip, use.range));
   const instance: ServiceInstance = {
     ...record,
+    ip: use.node.ip,
+    ...(!before && { state: 'starting' }),
     pinned: true,
     revision: target.revision,
     desired: 'running',

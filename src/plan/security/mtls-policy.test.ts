@@ -165,8 +165,12 @@ describe('dialOf', () => {
         transport: 'plain',
         at: 'app',
       });
-      assert.ok('refused' in dialOf(resolved('strict', required), { meshMode: 'none', hasMeshPort: true }));
+      assert.ok('refused' in dialOf(resolved('strict', required), { meshMode: 'none', hasMeshPort: false }));
     }
+  });
+  it('uses the mesh port of an instance that has one, also after its service has left the mesh', () => {
+    assert.deepEqual(dialOf(resolved('disabled', false), { meshMode: 'none', hasMeshPort: true }), { transport: 'plain', at: 'mesh' });
+    assert.deepEqual(dialOf(resolved('strict', true), { meshMode: 'none', hasMeshPort: true }), { transport: 'mtls', at: 'mesh' });
   });
   it('never falls back from mTLS to plaintext if an instance has no mesh port', () => {
     assert.ok('refused' in dialOf(resolved('permissive', true), { meshMode: 'agent', hasMeshPort: false }));

@@ -99,6 +99,19 @@ test('a registered app listens at the extra ports as written, and its sidecar ge
   assert.deepEqual(cluster.instances('db')[0]?.extra_ports, cluster.assignments('db')[0]?.extra_ports);
 });
 
+test('a registered app loses its mesh port with its sidecar', () => {
+  const cluster = clusterOf('a');
+  const db = { name: 'db', ports: { tcp: 5432 }, protocol: 'tcp' } as const;
+  cluster.grant('db', 'loopback:5432');
+  cluster.put('instance', { instance_id: 'db-a', service: 'db', node_id: 'a', ip: '10.0.0.1', port: 5432, state: 'starting' });
+  const hasMeshPort = (['agent', 'none'] as const).map((mode) => {
+    cluster.put('service', { ...db, mesh_mode: mode });
+    cluster.settle();
+    return cluster.instances('db')[0]?.mesh_port !== undefined;
+  });
+  assert.deepEqual(hasMeshPort, [true, false]);
+});
+
 test('a called extra port has its own local port', () => {
   const cluster = clusterOf('a');
   const upstreams = [{ service: 'back', port: 9443 }, { service: 'back', port: 5432, bind: 5432 }, { service: 'back' }];

@@ -179,6 +179,9 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
 /** The record of an instance with the local ports of its assignment; the same object if nothing changes. */
 export function withLocalPorts(instance: ServiceInstance, { mesh }: Pick<Assignment, 'mesh'>): ServiceInstance {
   const { control, upstreams = [] } = mesh;
+  const { mesh_port: meshPort, ...unmeshed } = instance;
+  // Callers use a mesh port whenever the record has one.
+  if (mesh.mode === 'none' && meshPort !== undefined) return withLocalPorts(unmeshed, { mesh });
   const { local_ports: before, ...rest } = instance;
   if (control === undefined && upstreams.length === 0) return before === undefined ? instance : rest;
   const ports = { ...(control !== undefined && { control }), ...(upstreams.length > 0 && { upstreams }) };

@@ -1,6 +1,7 @@
 // Calls `pre_stop` of apps in the background: a call may take minutes, and no other work waits for it.
 // Guarantees: one call at a time per unit run. The result is saved before the app is stopped, so that a restarted agent does not call
-// again. An interrupted call is repeated.
+// again. An interrupted call is repeated. A call that has no connection when its unit ends gets none.
+import { runKey } from '#plan/node/health/health.ts';
 import type { HookCall, HookTarget } from '#plan/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
@@ -20,6 +21,7 @@ export interface HooksOptions {
 export class Hooks implements Part {
   readonly #options: HooksOptions;
   #calls = new Map<string, HookCall>();
+  readonly #running = new Set<{ name: string; run: string; ended: AbortController }>();
 
   constructor(options: HooksOptions) {
     this.#options = options;
@@ -50,15 +52,22 @@ export class Hooks implements Part {
     contain('pre_stop', { destroy: forget }, () => this.#call(name, call, target))();
   }
 
-  /** Forgets the calls of instances of which nothing is left. */
+  /** Ends the calls to units that no longer run, and forgets those of instances of which nothing is left. */
   follow({ work }: Pick<PassResult, 'work'>): void {
-    const names = new Set(work.map(({ name }) => name));
-    for (const [name, call] of this.#calls) if (call.over && !names.has(name)) this.#calls.delete(name);
+    const units = new Map(work.map(({ name, unit }) => [name, unit]));
+    for (const { ended, name, run } of this.#running) {
+      const unit = units.get(name);
+      const mayRun = unit && (!unit.known || (unit.value?.state === 'running' && runKey(unit.value) === run));
+      if (!mayRun) ended.abort();
+    }
+    for (const [name, call] of this.#calls) if (call.over && !units.has(name)) this.#calls.delete(name);
   }
 
   async #call(name: string, call: HookCall, target: HookTarget): Promise<void> {
     const { prober, log, onChange } = this.#options;
-    const answer = await prober.call(target);
+    const running = { name, run: call.unit, ended: new AbortController() };
+    this.#running.add(running);
+    const answer = await prober.call(target, running.ended.signal).finally(() => this.#running.delete(running));
     if (this.#calls.get(name) !== call) return;
     const what = `POST ${target.path} on ${target.addr}:${target.port}`;
     if (answer.ok) log.info({ instance: name, status: answer.status }, `${what} succeeded; the agent stops the app now`);

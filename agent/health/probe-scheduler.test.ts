@@ -5,12 +5,23 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/random.ts';
+import { runKey } from '#plan/node/health/health.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import { Hooks } from './pre-stop-hooks.ts';
 import { Probes } from './probe-scheduler.ts';
 
 const work = {
   name: 'web-0',
   origin: 'assigned',
-  assignment: { service: 'web', instance_id: 'web-0', desired: 'running', protocol: 'http', app: { addr: '127.0.0.1', port: 8080 } },
+  assignment: {
+    service: 'web',
+    instance_id: 'web-0',
+    desired: 'running',
+    managed: true,
+    run: { driver: 'process' },
+    protocol: 'http',
+    app: { addr: '127.0.0.1', port: 8080 },
+  },
   unit: { known: true, value: { id: 'u', state: 'running', startedAt: 0 } },
   memory: {},
 } as unknown as LocalInstance;
@@ -28,4 +39,23 @@ test('an exception in a probe skips only that probe', async () => {
   assert.equal(probes.states().get('web-0')?.ready, true);
   probes.close();
   assert.equal(clock.pending, 0);
+});
+
+test('the end of a unit ends its probe and its pre_stop; an engine that does not answer ends neither', () => {
+  for (const unit of [{ state: 'exited', startedAt: 0 }, { state: 'running', startedAt: 1 }, undefined]) {
+    const signals: (AbortSignal | undefined)[] = [];
+    const ask = (_: unknown, ended?: AbortSignal): Promise<never> => new Promise(() => signals.push(ended));
+    const common = { log: silentLog, prober: { probe: ask, call: ask, listeners: () => [] }, onChange: () => undefined };
+    const probes = new Probes({ ...common, clock: new SimulatedClock(), random: seededRandom(1), engines: {} });
+    const hooks = new Hooks({ ...common, files: {} as StateFiles, path: '' });
+    const endedAfter = (...now: unknown[]): unknown[] => {
+      for (const part of [probes, hooks]) part.follow({ work: now as LocalInstance[] });
+      return signals.slice(0, 2).map((signal) => signal?.aborted);
+    };
+    const run = runKey((work.unit.known && work.unit.value) || assert.fail('it has a unit'));
+    hooks.begin(work.name, run, { addr: '127.0.0.1', port: 8080, path: '/bye', timeoutMs: 1000 });
+    assert.deepEqual(endedAfter(work), [false, false]);
+    assert.deepEqual(endedAfter({ ...work, unit: { known: false } }), [false, false]);
+    assert.deepEqual(endedAfter(...(unit ? [{ ...work, unit: { known: true, value: { id: 'u', ...unit } } }] : [])), [true, true]);
+  }
 });

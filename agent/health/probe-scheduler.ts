@@ -23,6 +23,7 @@ interface Probed {
   health: ResolvedHealth;
   state: ProbeState;
   timer?: Timer;
+  ended: AbortController;
 }
 
 export interface ProbesOptions {
@@ -37,7 +38,7 @@ export interface ProbesOptions {
 }
 
 /** What to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
-function desiredOf(work: LocalInstance): Omit<Probed, 'state'> | undefined {
+function desiredOf(work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
   const { assignment } = work;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
   const found = work.unit.known ? work.unit.value : undefined;
@@ -83,7 +84,7 @@ export class Probes implements Part {
     for (const [name, probed] of this.#probed) this.#drop(name, probed);
   }
 
-  #follow(name: string, desired: Omit<Probed, 'state'>): void {
+  #follow(name: string, desired: Omit<Probed, 'state' | 'ended'>): void {
     const previous = this.#probed.get(name);
     if (previous?.unit === desired.unit) {
       previous.target = desired.target;
@@ -94,7 +95,7 @@ export class Probes implements Part {
     const { clock } = this.#options;
     const ageMs = desired.startedAt === undefined ? 0 : Math.max(0, clock.now() - desired.startedAt);
     const state = firstProbeState(desired.unit, false, clock.monotonic(), ageMs);
-    const probed: Probed = { ...desired, state };
+    const probed: Probed = { ...desired, state, ended: new AbortController() };
     this.#probed.set(name, probed);
     this.#begin(name, probed);
   }
@@ -113,12 +114,13 @@ export class Probes implements Part {
 
   #drop(name: string, probed: Probed): void {
     probed.timer?.cancel();
+    probed.ended.abort();
     this.#probed.delete(name);
   }
 
-  async #ask(target: ProbeTarget | CheckTarget): Promise<ProbeResult> {
+  async #ask({ ended, target }: Probed): Promise<ProbeResult> {
     const { engines, prober } = this.#options;
-    if (target.type !== 'command') return prober.probe(target);
+    if (target.type !== 'command') return prober.probe(target, ended.signal);
     const engine = engines[target.driver];
     if (!engine?.check) return { ok: false, reason: `the driver ${target.driver} is off` };
     try {
@@ -132,7 +134,7 @@ export class Probes implements Part {
 
   async #probe(name: string, probed: Probed): Promise<void> {
     const { clock, random, log, onChange } = this.#options;
-    const result = await this.#ask(probed.target);
+    const result = await this.#ask(probed);
     if (this.#probed.get(name) !== probed) return;
     const before = probed.state;
     const now = clock.monotonic();

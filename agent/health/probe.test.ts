@@ -164,3 +164,23 @@ describe('grpc probe', () => {
     await waitFor('connections to close', () => open() === 0);
   });
 });
+
+describe('after the end of an app', () => {
+  it('a request without a connection is not sent, and one with a connection keeps its answer', async () => {
+    const late = new AbortController();
+    const server = createHttpServer((_, response) => {
+      late.abort();
+      response.end();
+    });
+    const port = await listen(server);
+    const early = new AbortController();
+    const answers = [
+      prober.call(target('http', port), early.signal),
+      ...(['http', 'grpc'] as const).map((type) => prober.probe(target(type, port), early.signal)),
+    ];
+    early.abort();
+    for (const answer of await Promise.all(answers)) assert.deepEqual(answer, { ok: false, reason: 'the app has ended' });
+    assert.equal(late.signal.aborted, false, 'no request has arrived');
+    assert.deepEqual(await prober.call(target('http', port), late.signal), { ok: true, status: 200 });
+  });
+});

@@ -3,7 +3,7 @@
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { contain, type Owner } from '#platform/exceptions.ts';
 import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -31,13 +31,13 @@ const servingStatus = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 
 export function createProber(): Prober {
   return {
-    probe: async (target) => {
-      const answer = await probes[target.type](target);
+    probe: async (target, ended) => {
+      const answer = await probes[target.type](target, ended);
       return answer.ok ? fromApp(target) : explained(answer, target);
     },
     listeners: listenersBeside,
-    call: async (target) => {
-      const answer = await requestStatus(target, 'POST', 'photoncloud-agent');
+    call: async (target, ended) => {
+      const answer = await requestStatus(target, 'POST', 'photoncloud-agent', ended);
       return answer.ok && answer.status >= 400 ? fail(`it answered ${answer.status}`) : answer;
     },
   };
@@ -89,15 +89,25 @@ function timed(target: ProbeTarget, begin: (target: ProbeTarget, done: (answer: 
   });
 }
 
+/** The kernel repeats its attempts, and the next program at this address would get the request. An open connection may still have an answer. */
+function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined): Socket {
+  const socket = connect({ host: addr, port });
+  const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has ended')));
+  ended?.addEventListener('abort', giveUp);
+  return socket.once('close', () => ended?.removeEventListener('abort', giveUp));
+}
+
 /** Only the status matters: redirects are not followed, and the body is not read. */
 async function requestStatus(
   { addr, port, path, timeoutMs }: HookTarget,
   method: 'GET' | 'POST',
   userAgent: string,
+  ended: AbortSignal | undefined,
 ): Promise<{ ok: true; status: number } | Failure> {
   const headers = { host: `${addr.includes(':') ? `[${addr}]` : addr}:${port}`, 'user-agent': userAgent, connection: 'close' };
+  const createConnection = () => connectUntil({ addr, port }, ended);
   try {
-    const { response } = await openResponse({ host: addr, port, path, method, headers }, timeoutMs);
+    const { response } = await openResponse({ host: addr, port, path, method, headers, createConnection }, timeoutMs);
     response.destroy();
     return { ok: true, status: response.statusCode ?? 0 };
   } catch (error) {
@@ -105,18 +115,19 @@ async function requestStatus(
   }
 }
 
-const probes: Record<ProbeTarget['type'], (target: ProbeTarget) => Promise<Answer>> = {
+const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSignal) => Promise<Answer>> = {
   tcp: (target) => timed(target, target.container === 'published' ? staysOpen : accepts),
-  http: async (target) => {
-    const answer = await requestStatus(target, 'GET', 'photoncloud-probe');
+  http: async (target, ended) => {
+    const answer = await requestStatus(target, 'GET', 'photoncloud-probe', ended);
     if (!answer.ok) return answer;
     return answer.status >= 200 && answer.status < 400 ? pass : fail(`GET ${target.path} answered ${answer.status}`);
   },
-  grpc: (target) => timed(target, servesGrpc),
+  grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };
 
-function servesGrpc({ addr, port, path }: ProbeTarget, done: (answer: Answer) => void): () => void {
-  const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`);
+function servesGrpc({ addr, port, path }: ProbeTarget, done: (answer: Answer) => void, ended?: AbortSignal): () => void {
+  const socket = connectUntil({ addr, port }, ended);
+  const session = http2Connect(`http://${addr.includes(':') ? `[${addr}]` : addr}:${port}`, { createConnection: () => socket });
   session.on('error', (error) => done(failureOf(error)));
   session.on('close', () => done(closed));
   // The default path means the whole server.

@@ -298,6 +298,61 @@ test('at the fixed port of a process, no other program accepts connections, not 
   app.kill();
 });
 
+const sidecarUid = 4003;
+const writeWith = (change: Partial<FilterFacts>): Promise<unknown> =>
+  peers.root.ask({ do: 'write', rules: tableText({ ...facts, sidecarUid, ...change }), range });
+
+test('a connection that waits for a process reaches no other program after the rules for its port have gone', async (t) => {
+  t.after(write);
+  const program = new Peer(machine.netns);
+  const callers = [
+    { caller: new Peer(machine.netns), kind: 'fixedPorts', port: 8001 },
+    { caller: new Peer(machine.netns, sidecarUid), kind: 'calledPorts', port: 8002 },
+  ];
+  for (const { caller, kind, port } of callers) {
+    await program.ask({ do: 'listen', host: '127.0.0.1', port });
+    await writeWith({ [kind]: [{ address: '127.0.0.1', port, uid: worker.uid }] });
+    // Without a result if the test ends the caller first.
+    caller.ask({ do: 'open', to: { host: '127.0.0.1', port, silentMs: patienceMs } }).catch(() => undefined);
+    const attempts = async (): Promise<number> => {
+      const socket = await inNet(machine.netns, 'ss', '-Htni', `dport = ${port}`);
+      assert.doesNotMatch(socket, /ESTAB/, kind);
+      return Number(/segs_out:(\d+)/.exec(socket)?.[1] ?? 0);
+    };
+    const failure = (more: number) => waitFor('its attempts', () => attempts().then((count) => count >= more && 'none', String));
+    assert.equal(await failure(1), 'none');
+    await writeWith({});
+    assert.equal(await failure((await attempts()) + 2), 'none');
+    caller.kill();
+    assert.equal(await peers.root.dial('127.0.0.1', port), '127.0.0.1 < 127.0.0.1', 'a new connection');
+  }
+  program.kill();
+});
+
+test('an answer with a SYN cookie passes for no app and no control port, but other machines still reach a flooded app', async (t) => {
+  const cookies = (mode: number) => inNet(machine.netns, 'sysctl', '-qw', `net.ipv4.tcp_syncookies=${mode}`);
+  const [impostor, app] = [new Peer(machine.netns, stranger), new Peer(machine.netns, worker.uid)];
+  t.after(async () => {
+    for (const peer of [impostor, app]) peer.kill();
+    await cookies(1);
+    await write();
+  });
+  const fixed = ['127.0.0.1', '::1', machine.ip].map((address) => ({ address, port: 8003, uid: worker.uid }));
+  const owned = { address: '127.0.0.1', port: 8004, uid: worker.uid, isApp: true };
+  const control = { address: web.gateway, port: 8005 };
+  await writeWith({ fixedPorts: fixed, privatePorts: [owned], sidecarPorts: [control] });
+  // Every listener of this namespace now answers as if its queue were full.
+  await cookies(2);
+  for (const { address: host, port } of [...fixed.slice(0, 2), owned, control]) {
+    await impostor.ask({ do: 'listen', host, port });
+    assert.equal(await peers.root.knock(host, port), 'silent', `${host}:${port}`);
+  }
+  assert.equal(await peers.root.dial(machine.ip, 8003), 'refused', 'a closed port');
+  await app.ask({ do: 'listen', host: machine.ip, port: 8003 });
+  assert.equal(await peers.neighbour.dial(machine.ip, 8003), `${machine.ip} < ${neighbour.ip}`);
+  assert.equal(await peers.web.dial('10.211.0.5', 5432), `10.211.0.5 < ${web.container}`);
+});
+
 test('an extra port of a virtual address leads to its own address', async () => {
   for (const [peer, source] of [['web', web.container] as const, ['worker', worker.address] as const, ['stranger', '127.0.0.1'] as const]) {
     assert.equal(await peers[peer].dial('10.211.0.9', 9443), `10.211.0.10 < ${source}`);

@@ -296,12 +296,12 @@ export type { ProbeTarget } from '#plan/node/health/probing.ts';
 /** `timeoutMs`: there was no answer within this time. */
 export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };
 
-/** Asks apps over the network; each call ends within its target's timeout. */
+/** Asks apps over the network; each call ends within its target's timeout. After `ended`, no request gets a connection any more. */
 export interface Prober {
   /** Never rejects: a failure is a result with its reason. */
-  probe(target: ProbeTarget): Promise<ProbeResult>;
+  probe(target: ProbeTarget, ended?: AbortSignal): Promise<ProbeResult>;
   /** Sends a POST request to an app. Never rejects; a status of 400 or above is a failure. */
-  call(target: HookTarget): Promise<{ ok: true; status: number } | { ok: false; reason: string }>;
+  call(target: HookTarget, ended?: AbortSignal): Promise<{ ok: true; status: number } | { ok: false; reason: string }>;
   /** The TCP listeners in the container with this process and address; empty if they can't be read. */
   listeners(pid: number, address: string): { address: string; port: number }[];
 }

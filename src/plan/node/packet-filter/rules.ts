@@ -5,7 +5,7 @@
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/service-range.ts';
-import { chosenPortRules, strangerRules, translatedRule } from './chosen-ports.ts';
+import { chosenPortRules, notTheAppRule, strangerRules, translatedRule } from './chosen-ports.ts';
 import { misledAnswerRule } from './dns-answers.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, type HostService, hostSourceRules, inCgroup } from './host-network.ts';
 import { internalRules } from './internal.ts';
@@ -303,20 +303,23 @@ function localQueryRules({ callers, hostServices = [] }: FilterFacts, dns: strin
 function impostorRules(range: string | undefined): string[] {
   const accepts = 'tcp flags & (syn | ack) == syn | ack';
   const isImpostor = `meta skuid != @${trustedUsers} drop`;
+  const from = (set: string): string[] => [`${accepts} ip saddr . tcp sport @${set}`, `${accepts} ip6 saddr . tcp sport @${set}6`];
+  // A listener with a full queue answers with a SYN cookie. That has no user, and so matches no condition on users.
+  const onlyTrusted = (answers: string): string[] => [`${answers} meta skuid @${trustedUsers} accept`, `${answers} drop`];
   return [
-    `${accepts} ip saddr . tcp sport @sidecar_ports ${isImpostor}`,
-    `${accepts} ip6 saddr . tcp sport @sidecar_ports6 ${isImpostor}`,
-    `${accepts} ip saddr . tcp sport @owned_apps meta skuid . tcp sport != @app_users ${isImpostor}`,
-    `${accepts} ip6 saddr . tcp sport @owned_apps6 meta skuid . tcp sport != @app_users ${isImpostor}`,
+    notTheAppRule,
     // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had started.
-    `${accepts} ip saddr . tcp sport @fixed_ports meta skuid . tcp sport != @fixed_users drop`,
-    `${accepts} ip6 saddr . tcp sport @fixed_ports6 meta skuid . tcp sport != @fixed_users drop`,
+    // Cookies for other machines pass, so that an app keeps its clients during a SYN flood.
+    ...from('fixed_ports').map((answers) => `${answers} meta skuid . tcp sport != @fixed_users drop`),
+    ...from('sidecar_ports').flatMap(onlyTrusted),
+    ...from('owned_apps').flatMap((answers) => [`${answers} meta skuid . tcp sport @app_users accept`, ...onlyTrusted(answers)]),
     ...(range === undefined
       ? []
       : [
-          `${accepts} ip saddr ${range} ${isImpostor}`,
+          ...onlyTrusted(`${accepts} ip saddr ${range} tcp sport != @names_ports`),
           `ct direction reply ip saddr ${range} meta l4proto udp ${isImpostor}`,
           `ct direction reply udp sport @names_ports ${isImpostor}`,
+          // Cookies pass: services share this port, and a SYN flood of one would end the calls of all.
           `${accepts} meta nfproto ipv4 tcp sport @names_ports ${isImpostor}`,
         ]),
   ];

@@ -79,6 +79,8 @@ test('a volume without a name binds its slot only after a change, such as a dele
   assert.equal(await inside('unnamed', 'rm /www/healthz && echo deleted'), 'deleted\n');
   await deploy(deployer, 'unnamed', '/srv/unnamed', { ...keys, environment: { VERSION: '3' } });
   assert.equal(await isBound(), true);
+  const { stdout } = await admin.ctl(['run', 'unnamed-app', '--', 'sh', '-c', 'ls /www/healthz; grep -c " /www " /proc/mounts']);
+  assert.equal(stdout, '/www/healthz\n1\n', 'run gets a new volume');
 });
 
 test('a user that is not root reads a secret, and its own file with mode 0600', async () => {

@@ -193,6 +193,14 @@ test('a wait ends only when the controller saw the write and exactly the updated
     'failed',
   );
   assert.equal(stateOf({ ...ready, desired: 0, ready: 0, updated: 0 }), 'done');
+  const stopping = {
+    service: 7,
+    status: { ...ready, desired: 0, ready: 0, updated: 0 },
+    instances: [instance({})],
+    unreadable: 0,
+    replicas: 0,
+  };
+  assert.deepEqual(progressOf({ service: 'a', modRevision: 7 }, stopping), { state: 'waiting', text: '1 still stopping' });
   const blocked = { ...ready, ready: 1, blocked: [{ slot: 1, reason: 'no_node_fits', message: 'memory removed 3 of 3 nodes', since: '' }] };
   const { text } = progressOf({ service: 'a', modRevision: 7 }, { service: 7, status: blocked, instances: [], unreadable: 0 });
   assert.equal(text, '1/2 ready, 2 updated: slot 1: no_node_fits: memory removed 3 of 3 nodes');

@@ -17,8 +17,8 @@ interface Converted {
 export interface ImageVolumes {
   /** Undefined if the image could not be read. */
   paths: readonly string[] | undefined;
-  /** A service with this image has `run.image_volumes`. It keeps that, or each change of the deploying machine would update it. */
-  wasKept?: boolean;
+  /** The services that have `run.image_volumes`. They keep it, or each change of the deploying machine would update them. */
+  keptBy?: readonly string[];
 }
 
 /** The run spec of a service with its implied mounts. `declared`: the volumes of images, by image. `askers`: services that wait for the result. */
@@ -55,7 +55,8 @@ export function withImpliedVolumes(
       if (isFree(volume.target)) volumes.push({ ...volume, ...(mode === 'ro' && { read_only: true }) });
     files.push(...(theirs.files ?? []).filter(({ path }) => isFree(path)));
   }
-  const { paths, wasKept } = imageOf(record);
+  const { keptBy = [], paths } = imageOf(record);
+  const wasKept = keptBy.includes(scope.project.names.get(scope.service)?.record ?? '');
   const unmounted = unmountedPaths(paths ?? [], targets());
   // Services run together only if their records name a common volume.
   const isLent = all.some((one) =>

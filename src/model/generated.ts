@@ -407,7 +407,7 @@ export interface Run {
    */
   image_volumes?: string;
   /**
-   * Further paths that `image_volumes` keeps, as if the image declared each as a `VOLUME`.
+   * Further paths with a volume, as if the image declared each as a `VOLUME`. Only `image_volumes` keeps them for the next container.
    *
    * @maxItems 32
    *

@@ -21,7 +21,7 @@ export async function scaleServices(context: OpContext, { replicas }: { replicas
   for (const [name, count] of requests) {
     const { record } = await readValid(context, 'service', [name]);
     checkChange('service', [name], scaled(record, count));
-    if (count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run)) noted.add(name);
+    if (count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record)) noted.add(name);
   }
   const results: Scaled[] = [];
   for (const [name, count] of requests) {
@@ -31,14 +31,13 @@ export async function scaleServices(context: OpContext, { replicas }: { replicas
   return results;
 }
 
+function isOnOneNode({ placement }: Service): boolean {
+  return placement?.constraints?.some((one) => /^node\.id ?==/.test(one)) === true;
+}
+
 function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
   const reasons = { 'has no run': !service.run, 'is a job': service.kind === 'job', 'has mode: global': service.mode === 'global' };
   const [why] = Object.entries(reasons).find(([, holds]) => holds) ?? [];
   if (why) throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, { where: `service/${service.name}` });
-  if (service.mode === 'global')
-    throw new PhotonError('invalid_argument', 'has no replicas, because its mode is global', {
-      where: `service/${service.name}`,
-      next: 'Choose its nodes with placement',
-    });
   return replicasOf(service) === replicas ? service : { ...service, replicas };
 }

@@ -66,10 +66,10 @@ function volumeMount(
 
 /** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
 export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
-  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, volumes } = spec;
+  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, volumePaths = [], volumes } = spec;
   if (!names) return [];
   const mounted = [...[...volumes, ...secretFiles].map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path)];
-  return unmountedPaths([...Object.keys(declared ?? {}), ...names.paths], mounted).map((target) => ({
+  return unmountedPaths([...Object.keys(declared ?? {}), ...volumePaths], mounted).map((target) => ({
     source: volumeOfSlot(volumeAt(names.prefix, target), names.slot),
     target,
     readOnly: false,
@@ -241,6 +241,7 @@ export function containerBody(
     // An empty list would remove the image's own arguments.
     ...(spec.args?.length ? { Cmd: spec.args } : {}),
     ...(spec.user ? { User: spec.user } : {}),
+    ...(spec.volumePaths && !spec.imageVolumes && { Volumes: Object.fromEntries(spec.volumePaths.map((path) => [path, {}])) }),
     ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
     ...(ports.length > 0 ? { ExposedPorts: Object.fromEntries(ports.map(([target]) => [target, {}])) } : {}),
     HostConfig: {

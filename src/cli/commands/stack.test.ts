@@ -165,6 +165,13 @@ test('a service keeps the volumes of its image if that declares one or cannot be
   assert.deepEqual(await keptWith('queue:1', 'web'), ['shop_mq', 'shop_web']);
 });
 
+test('a volume without a name changes no other service with that image at the next deployment', async () => {
+  const context = await cluster();
+  const yaml = 'services: { db: { image: web, volumes: [/data] }, web: { image: web } }';
+  for (const _ of [1, 2]) assert.equal(await deploy(context, yaml), 0);
+  assert.match(context.printed.out, /= service\/shop-web unchanged\n$/);
+});
+
 test('a service that was scaled and scaled back is unchanged, without differences', async () => {
   const context = await cluster();
   const yaml = 'services: { web: { image: web } }';

@@ -242,7 +242,6 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
   for (const [at, { source, target = source }] of (run.devices ?? []).entries()) mounts.push({ path: `$.run.devices[${at}]`, target });
   for (const [at, target] of (run.volume_paths ?? []).entries()) {
     const path = `$.run.volume_paths[${at}]`;
-    if (run.image_volumes === undefined) refuse(path, target, 'image_volumes', 'needs run.image_volumes, which names its volume');
     if (isRuntimePath(target)) refuse(path, target, 'runtime', 'must not put a volume at /dev, /proc or /sys; choose another path');
     mounts.push({ path, target });
   }

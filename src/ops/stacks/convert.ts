@@ -51,10 +51,10 @@ export async function* convertRecords(
 }
 
 function volumesByImage(bundle: ComposeBundle, converted: Conversion, running: readonly Service[]): Map<string, ImageVolumes> {
-  const keeping = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
+  const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
   const of = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
-    wasKept: converted.services.some(({ name, run }) => run?.image === image && keeping.includes(name)),
+    keptBy,
   });
   return new Map(imagesOf(converted).map((image) => [image, of(image)]));
 }

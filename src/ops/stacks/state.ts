@@ -81,7 +81,7 @@ function stateOfService(
   };
   if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
   if (state === 'done') {
-    const published = instances.valid.flatMap((one) => (one.state === 'ready' ? describePublished(run, one.ip) : []));
+    const published = instances.valid.flatMap((one) => (one.state === 'ready' ? describePublished(run, one.ip, one.listening_ports) : []));
     return { ...common, state: record.stopped ? 'stopped' : 'ready', ...(published.length > 0 && { published: [...new Set(published)] }) };
   }
   const found = status && obstacleOf(name, status, instances.valid);

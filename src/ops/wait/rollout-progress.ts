@@ -66,7 +66,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
     return { state: 'failed', text: `${counts}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
   }
   const complete = status.ready + completed >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
-  if (complete && rollout?.state !== 'progressing') return { state: 'done', text: counts };
+  const isStopping = observed.replicas === 0 && instances.length > 0;
+  if (complete && !isStopping && rollout?.state !== 'progressing') return { state: 'done', text: counts };
   return { state: 'waiting', text: `${counts}${why ? `: ${why}` : ''}`, ...advice };
 }
 

@@ -381,8 +381,9 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, joining, memory }: Loc
       }),
     ),
     ...(run.image_volumes !== undefined && {
-      imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0, paths: run.volume_paths ?? [] },
+      imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },
     }),
+    ...(run.volume_paths && { volumePaths: run.volume_paths }),
     ...(app &&
       listens(assignment) &&
       !isOnHost &&

@@ -117,8 +117,10 @@ export interface UnitSpec {
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
   isConfined?: boolean;
   volumes: UnitVolume[];
-  /** The names for the volumes that the image declares, and further paths with one. Absent: the engine gives each container new ones. */
-  imageVolumes?: { prefix: string; slot: number; paths: string[] };
+  /** The names for the volumes that the image declares. Absent: the engine gives each container new ones. */
+  imageVolumes?: { prefix: string; slot: number };
+  /** They count as volumes that the image declares. */
+  volumePaths?: string[];
   /** Port of the machine where callers reach the app. Absent for a container that is reached at its own address only. */
   publish?: PublishedPort;
   /** The same for extra ports. */

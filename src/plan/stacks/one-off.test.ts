@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from './one-off.ts';
 
@@ -68,10 +67,7 @@ test('the job gets the policies for the calls of its service, also those that de
   ]);
 });
 
-test("the job mounts the first slot's volumes without a name", () => {
+test('the job gets new volumes instead of those of a slot', () => {
   const { run } = jobOf({}, { ...web, run: { ...kept, image_volumes: 'shop_web', volume_paths: ['/data/modules'] } });
-  assert.deepEqual(run, {
-    ...kept,
-    volumes: [...kept.volumes, { source: volumeAt('shop_web', '/data/modules'), target: '/data/modules' }],
-  });
+  assert.deepEqual(run, { ...kept, volume_paths: ['/data/modules'] });
 });

@@ -2,7 +2,6 @@
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
 import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import { volumeAt } from '#model/slot-volumes.ts';
 import { serviceOnly } from '#model/validation/rules.ts';
 
 /** What differs from the service. */
@@ -32,18 +31,7 @@ export function isOneOff({ kind, metadata }: Service): boolean {
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
 const notInherited = [...serviceOnly, 'aliases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
-const notInheritedOfRun = [
-  'args',
-  'command',
-  'host_port',
-  'image_volumes',
-  'volume_paths',
-  'publish',
-  'restart_policy',
-  'tty',
-  'stdin_open',
-  'attached',
-];
+const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy', 'tty', 'stdin_open', 'attached'];
 
 function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;
@@ -66,7 +54,6 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
     run: {
       ...run,
       ...commandOf(service.run, request),
-      ...volumesOf(service.run),
       ...(image !== undefined && { image }),
       ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
       ...(user !== undefined && { user }),
@@ -75,12 +62,6 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
       ...(attach === 'terminal' && { tty: true }),
     },
   };
-}
-
-/** Without the volume at a path of `volume_paths`, a mount above it would hide the image's files. */
-function volumesOf({ image_volumes: prefix, volume_paths: paths, volumes = [] }: Run): Pick<Run, 'volumes'> {
-  if (prefix === undefined || !paths) return {};
-  return { volumes: [...volumes, ...paths.map((target) => ({ source: volumeAt(prefix, target), target }))] };
 }
 
 function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {

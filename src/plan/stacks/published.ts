@@ -15,8 +15,8 @@ function continues({ count, first }: Span, next: ResolvedPublication): boolean {
   return isAlike && next.port === first.port + count && next.host_port === (first.host_port && first.host_port + count);
 }
 
-/** One text for each port or range, such as `10.0.0.1:8080 → 80`. `ip`: that of the machine, if it is known. */
-export function describePublished(run: Run | undefined, ip?: string): string[] {
+/** One text for each port or range, such as `10.0.0.1:8080 → 80`. `ip`, `listening`: of the instance, if they are known. */
+export function describePublished(run: Run | undefined, ip?: string, listening?: readonly number[]): string[] {
   const spans: Span[] = [];
   for (const one of publicationsOf(run)) {
     const last = spans.at(-1);
@@ -26,7 +26,9 @@ export function describePublished(run: Run | undefined, ip?: string): string[] {
   return spans.map(({ count, first: { address = '0.0.0.0', host_port: fixed, port, protocol } }) => {
     const end = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
     const place = isUnspecified(address) ? ip : address;
-    const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}`;
+    const isClosed = protocol !== 'udp' && listening?.every((one) => one < port || one >= port + count);
+    const note = isClosed ? ` (closed so far: the app listens at ${listening?.slice(0, 5).join(' ')})` : '';
+    const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}${note}`;
     const on = `on ${place ?? 'all addresses'}`;
     if (fixed === undefined) return `a port that Docker chooses ${on} → ${target}`;
     return `${place === undefined ? `port ${fixed}${end(fixed)} ${on}` : hostPort(place, fixed) + end(fixed)} → ${target}`;

@@ -100,4 +100,6 @@ test('published ports are described with their address, and ranges as one', () =
     '10.0.0.1:7000-7002 → 70-72/udp',
   ]);
   assert.equal(describePublished(run)[1], 'port 8080 on all addresses → 80');
+  assert.equal(describePublished(run, '10.0.0.1', [80])[1], '10.0.0.1:8080 → 80');
+  assert.equal(describePublished(run, '10.0.0.1', [3000])[1], '10.0.0.1:8080 → 80 (closed so far: the app listens at 3000)');
 });

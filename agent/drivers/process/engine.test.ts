@@ -261,9 +261,9 @@ describe('processes', () => {
   it('waits for a process that frees its memory, and so has lost its token', async () => {
     const emptied = await ownDirectory('run', 'emptied');
     const large = createProcessStarter({ dataDir: emptied, files });
-    const script = '$| = 1; $kept = "x"; $kept x= 1e9; print "full"; sleep 600';
-    const { pid, startTime } = await large.start({ name: 'large', command: 'perl', args: ['-e', script], env: {} });
-    await waitFor('the memory', async () => (await large.output('large')).text.includes('full'));
+    const args = ['if=/dev/zero', 'of=/dev/null', 'bs=1G', 'status=progress'];
+    const { pid, startTime } = await large.start({ name: 'large', command: 'dd', args, env: {} });
+    await waitFor('its first block', async () => (await large.output('large')).text !== '');
     rmSync(join(emptied, 'processes'), { recursive: true });
     await createProcessStarter({ dataDir: emptied, files }).endForgotten();
     assert.equal(isAlive(pid, startTime), false);

@@ -73,7 +73,7 @@ export class GrantRecords {
     const reserved = await this.reserved();
     if (run) return { reserved, revisions: await this.valid('revision', name), registered: [] };
     // The controller ends the instances that it has started.
-    const instances = (await this.valid('instance', name)).filter(({ pinned, revision }) => revision === undefined || pinned);
+    const instances = (await this.valid('instance', name)).filter(({ revision }) => revision === undefined);
     const nodes = instances.length === 0 ? [] : await this.valid('node');
     const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
     return { reserved, revisions: [], registered };

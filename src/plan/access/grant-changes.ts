@@ -1,7 +1,7 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
 // that the service did not have, and nothing that a deployer wrote without a grant.
-import { canonicalJson, revisionOf, sha256Hex } from '#model/digest.ts';
+import { canonicalJson, revisionOf } from '#model/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { endingOf, healthNow } from '#plan/cluster/services/assignments.ts';
@@ -12,6 +12,7 @@ import {
   registeredAccessOf,
   requestGap,
   runGap,
+  withoutSpec,
   type Workload,
   workloadOfAssignment,
   workloadOfService,
@@ -161,8 +162,7 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
     runGap(next, one) === undefined && (one.image === undefined || next.later_revisions === true || image !== undefined);
   const entries = coveredWorkloads(change, inUse)
     .filter((one) => !staysCovered(one))
-    // Registered instances have no spec, so any digest covers them.
-    .map(({ spec = sha256Hex(''), unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
+    .map(({ spec = withoutSpec, unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
   const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
   const previous = [...new Map(all.map((one) => [canonicalJson(one), one])).values()];
   if (previous.length > 0) return { ...next, previous };

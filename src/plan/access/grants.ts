@@ -145,10 +145,16 @@ export type StartGap = GrantGap | { lacks: 'revision'; access: string[] };
 
 type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>;
 
+/** The digest of registered instances among the previous terms of a grant. */
+export const withoutSpec = sha256Hex('');
+
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   const { access, image, spec } = workload;
   const beyond = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);
   if (beyond.length > 0) return { lacks: 'access', access: beyond };
+  // An app may pull from a loopback port, or listen there, which is no reason to publish the program at that port.
+  const isOfApp = !terms.later_revisions && (terms.spec_sha256 ?? withoutSpec) !== withoutSpec;
+  if (spec === undefined && isOfApp && access.some((one) => one.startsWith('loopback:'))) return { lacks: 'spec', access };
   if (terms.later_revisions || spec === undefined) return undefined;
   if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };
   return image !== undefined && terms.image !== undefined && image !== terms.image ? { lacks: 'image', access } : undefined;

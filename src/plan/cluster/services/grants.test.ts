@@ -268,6 +268,20 @@ describe('an instance that is registered at a loopback address', () => {
     );
   });
 
+  it('is not covered by the grant of an app', () => {
+    const cluster = register(db);
+    cluster.put('grant', { ...grant, spec_sha256: 'a'.repeat(64) });
+    cluster.settle();
+    assert.deepEqual([stateOf(cluster), lacksOf(cluster, 'db')], [['unhealthy', 0], ['spec']]);
+  });
+
+  it('ends with the run of its service once it is adopted, so that a deployer chooses no registered port', () => {
+    const cluster = register({ ...db, mesh_mode: 'none', replicas: 2, run: { image: 'app:1' } });
+    assert.ok(cluster.instances('db').some(({ pinned }) => pinned));
+    change(cluster, { ...db, mesh_mode: 'none' });
+    assert.deepEqual([cluster.instances('db'), cluster.assignments('db')], [[], []]);
+  });
+
   const runs = { confined: { image: 'app:1' }, ungranted: { image: 'app:1', privileged: true } };
   for (const [what, run] of Object.entries(runs))
     for (const node of ['a', 'elsewhere'])

@@ -26,8 +26,9 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
   const waits = new Map<InstanceView, Explained>();
   for (const view of parts.instances) {
     if (view.isEnding || view.gone || view.staysAsIs) continue;
-    const ours = view.assignment?.record.managed === true;
-    if (ours && !view.record.pinned) endInstance(context, view, 'run was removed from its service', drainOf(service));
+    // Also a pinned one: a deployer chose its port, and it would count as registered there.
+    if (view.assignment?.record.managed === true || view.record.revision !== undefined)
+      endInstance(context, view, 'run was removed from its service', drainOf(service));
     else {
       const access = registeredAccessOf(service, { instance: view.record, node: view.node.entry?.record });
       const wait = grantWait(context, service.name, { access });
@@ -66,9 +67,8 @@ function refusalOf({ isEnding, record }: InstanceView): Explained[] {
  * it planned anything.
  */
 export function withdrawUngranted(context: PlanContext, name: string): boolean {
-  const { assignments, instances } = context.snapshot.tables;
-  const isByHand = [...(instances.get(name)?.values() ?? [])].some(({ record }) => record.revision === undefined);
-  if (!isByHand && [...(assignments.get(name)?.values() ?? [])].every(({ record }) => record.managed)) return false;
+  const instances = context.snapshot.tables.instances.get(name)?.values() ?? [];
+  if ([...instances].every(({ record }) => record.revision !== undefined)) return false;
   const before = context.actions.length;
   for (const view of partsOf(context, name, 0).instances) {
     if (view.isEnding || view.gone || view.staysAsIs) continue;

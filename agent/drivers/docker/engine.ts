@@ -139,6 +139,8 @@ class DockerEngine implements ContainerEngine {
   readonly #last = new Map<string, Unit>();
   /** Containers that the engine starts, stops or removes at the moment. Until it is done, it does not answer an inspection of them. */
   readonly #changing = new Set<string>();
+  /** Stopped containers about which the engine does not answer, as during a start that never ends. */
+  readonly #stuck = new Set<string>();
   /** Counts possible changes, so that an answer from before a change is not cached after it. */
   #changes = 0;
   #live = false;
@@ -198,7 +200,7 @@ class DockerEngine implements ContainerEngine {
     const host = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
     const worker = async (): Promise<void> => {
       for (let next = queue.pop(); next; next = queue.pop()) {
-        const unit = await this.#observe(next.Id, next.State, host);
+        const unit = await this.#observeUnlessStuck(next, host);
         if (unit) units.push(unit);
       }
     };
@@ -226,6 +228,24 @@ class DockerEngine implements ContainerEngine {
     await this.#configFiles
       .prune(written, mounted)
       .catch((error: unknown) => this.#log.warn({ err: error }, 'could not remove the configuration files of previous containers'));
+  }
+
+  /** An app can make its start hang, by a FIFO. That must not hide the other containers. */
+  async #observeUnlessStuck(
+    { Id: id, Labels: labels, State: state }: Docker.ContainerInfo,
+    host: () => Promise<Subnet[]>,
+  ): Promise<Unit | undefined> {
+    try {
+      if (!this.#stuck.has(id)) return await this.#observe(id, state, host);
+    } catch (error) {
+      if (!['created', 'exited'].includes(state) || statusOf((error as Error).cause) !== undefined) throw error;
+      // Fails if the whole engine is silent.
+      await this.#listed();
+      this.#stuck.add(id);
+      const release = (): boolean => this.#stuck.delete(id);
+      void this.#stream.getContainer(id).inspect().then(release, release);
+    }
+    return { id, labels: labelsOf(labels), state: 'created' };
   }
 
   async #observe(id: string, state: string, host: () => Promise<Subnet[]>): Promise<Unit | undefined> {
@@ -374,6 +394,10 @@ class DockerEngine implements ContainerEngine {
   }
 
   async start(id: string): Promise<void> {
+    if (this.#stuck.has(id))
+      throw new PhotonError('process_failed', `Docker does not answer about container ${id.slice(0, 12)}: its last start may hang`, {
+        next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
+      });
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found) throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;

@@ -66,4 +66,6 @@ test('the files of users are refused if they, or the ends of their links, are no
   assert.match((await problem({}, '/etc/group')) ?? '', /^\/etc\/group is not a regular file/);
   assert.match((await problem({ etc: '/a', 'a/passwd': '../../fifo' }, '/fifo')) ?? '', /^\/etc\/passwd is not a regular file/);
   assert.equal(await problem({ 'etc/passwd': '/dev/disk' }, ''), '/etc/passwd leads into /dev/disk');
+  for (const link of ['/dev/shm/a/b', '/dev/shm/a/../../../b'])
+    assert.equal(await problem({ 'etc/passwd': link }, ''), '/etc/passwd leads into /dev');
 });

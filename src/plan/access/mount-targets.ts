@@ -65,6 +65,8 @@ export async function userFileProblem(
   for (const target of ['/etc/passwd', '/etc/group']) {
     const found = await follow({ target, isGranted: false }, [], { linkAt: (_mount, path) => linkAt(path), isShared: () => false });
     if (typeof found === 'string') return `${target} ${found}`;
+    // There `follow` reads no links, as runc does not see them. Docker does.
+    if (found.way.some((path) => isWithin(path, '/dev'))) return `${target} leads into /dev`;
     if (!(await isHarmless(found.place))) return `${target} is not a regular file of a usual size`;
   }
   return undefined;

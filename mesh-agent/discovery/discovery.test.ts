@@ -191,8 +191,10 @@ test('during a rollout callers always know a ready instance, also while the stor
   const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) };
   const keyOfWeb = (id: string): string => keyOf(clusterId, 'instance', 'web', id);
   const put = (key: string, record: object) => ({ type: 'put', key, value: JSON.stringify(record) }) as const;
-  const instance = (id: string, state: string, desired = 'running') =>
-    put(keyOfWeb(id), { instance_id: id, service: 'web', node_id: 'node-1', ip: '10.0.0.1', port: 80, mesh_port: 81, state, desired });
+  const common = { service: 'web', node_id: 'node-1', ip: '10.0.0.1', port: 80, mesh_port: 81 };
+  const instance = (id: string, state: string, desired = 'running') => put(keyOfWeb(id), { ...common, instance_id: id, state, desired });
+  // Of a revision without ports: it is never called.
+  await operator.transact([], [put(keyOfWeb('web-9'), { ...common, instance_id: 'web-9', state: 'ready', has_no_port: true })]);
   await operator.transact([], [put(keyOf(clusterId, 'cluster'), meta), instance('web-0', 'gone', 'stopped'), instance('web-1', 'ready')]);
   const mesh = server.client('mesh');
   const ports = { store: mesh, clock, random: seededRandom(1), log: silentLog };

@@ -417,7 +417,7 @@ function describeTarget(records: Records, serviceKey: string): Target {
   const instances = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
   const isExact = found !== undefined && hasEveryPort(found);
-  const callable = instances.filter(({ desired }) => (hasPort || isExact) && (desired ?? 'running') === 'running');
+  const callable = instances.filter((one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running');
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
     exists: found !== undefined || broken || instances.length > 0,

@@ -2350,6 +2350,10 @@ export interface ServiceInstance {
   has_image_volumes?: HasImageVolumes;
   written_volumes?: WrittenVolumes;
   /**
+   * Nothing of it listens at `port` or `mesh_port`, so it gets no calls, even if its service has a port by now.
+   */
+  has_no_port?: boolean;
+  /**
    * Other ports that its assignment uses on the node, which stay known if the assignment becomes unreadable.
    */
   local_ports?: {

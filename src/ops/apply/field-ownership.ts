@@ -75,6 +75,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     image_digest: 'agent',
+    has_no_port: 'controller',
     local_ports: 'controller',
     job: 'controller',
     exit_code: 'agent',

@@ -2,6 +2,7 @@
 // Guarantees: the address belongs to the instance. On loopback, so does the port.
 import { appEndpoint, extraEndpoint, type ReachedApp } from '#plan/node/containers/address.ts';
 import type { Listener } from '#plan/node/health/probing.ts';
+import { listens } from '#plan/node/job.ts';
 
 /** The address that the agent connects to. */
 export interface TunnelTarget {
@@ -16,7 +17,10 @@ export function tunnelTarget(work: ReachedApp, port: number | undefined, listene
   const app = appEndpoint(work);
   if (!app) return undefined;
   const { addr: host, container } = app;
-  if (port === undefined || port === work.assignment.app?.container_port) return { host, port: app.port };
+  const isMain = port === undefined || port === work.assignment.app?.container_port;
+  // Nothing keeps other programs from the port of an app that does not listen.
+  if (isMain && (container === 'own' || listens(work.assignment))) return { host, port: app.port };
+  if (port === undefined) return undefined;
   const extra = work.assignment.extra_ports?.find((one) => one.port === port);
   if (extra) return { host, port: extraEndpoint(app, extra).port };
   if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;

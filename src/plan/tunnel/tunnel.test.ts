@@ -49,6 +49,13 @@ describe('the address of a tunnel', () => {
     return target && `${target.host}:${target.port}`;
   };
 
+  it('of a process without ports is only one at which it listens', () => {
+    const { protocol: _protocol, ...portless } = assignment('a', { run: { driver: 'process', command: ['app'] }, app });
+    const work = { assignment: portless, unit: { known: true, value: unit('a') }, memory: {} } as const;
+    const ports = [undefined, app.port, app.container_port, 9000].map((port) => tunnelTarget(work, port, () => listeners)?.port);
+    assert.deepEqual(ports, [undefined, undefined, undefined, 9000]);
+  });
+
   it('of a container is its own, at any port', () => {
     const own = { address: '10.210.0.7' };
     assert.equal(targetOf({ image: 'app:1' }, own), '10.210.0.7:8080');

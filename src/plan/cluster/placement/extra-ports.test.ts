@@ -161,3 +161,17 @@ test('each extra port has a virtual address, which is released with it', () => {
   cluster.put('service', serviceOf('web'));
   assert.deepEqual(settle(), ['web 0']);
 });
+
+test('an instance without ports is marked, also while its service gets some', () => {
+  const cluster = clusterOf('a');
+  const marks = (): unknown[] => cluster.instances('web').map(({ has_no_port: isMarked }) => isMarked);
+  cluster.put('service', { name: 'web', ports: {}, protocol: 'tcp', run: { image: 'app:1' } });
+  cluster.settle();
+  assert.deepEqual(marks(), [true]);
+  cluster.put('service', serviceOf('web', { update: { paused: true } }));
+  cluster.settle();
+  assert.deepEqual(marks(), [true]);
+  cluster.put('service', serviceOf('web'));
+  cluster.settle();
+  assert.deepEqual(marks(), [undefined]);
+});

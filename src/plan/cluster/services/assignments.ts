@@ -176,16 +176,22 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
   };
 }
 
-/** The record of an instance with the local ports of its assignment; the same object if nothing changes. */
-export function withLocalPorts(instance: ServiceInstance, { mesh }: Pick<Assignment, 'mesh'>): ServiceInstance {
+/** The record of an instance with the ports that its assignment uses; the same object if nothing changes. */
+export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pick<Assignment, 'mesh' | 'protocol'>): ServiceInstance {
   const { control, upstreams = [] } = mesh;
-  const { mesh_port: meshPort, ...unmeshed } = instance;
-  // Callers use a mesh port whenever the record has one.
-  if (mesh.mode === 'none' && meshPort !== undefined) return withLocalPorts(unmeshed, { mesh });
-  const { local_ports: before, ...rest } = instance;
-  if (control === undefined && upstreams.length === 0) return before === undefined ? instance : rest;
+  const { mesh_port: meshPort } = instance;
   const ports = { ...(control !== undefined && { control }), ...(upstreams.length > 0 && { upstreams }) };
-  return sameJson(before, ports) ? instance : { ...rest, local_ports: ports };
+  const used = {
+    // Callers use a mesh port whenever the record has one.
+    ...(mesh.mode !== 'none' && meshPort !== undefined && { mesh_port: meshPort }),
+    // Another program may listen there.
+    ...(protocol === undefined && !mesh.every_port && { has_no_port: true }),
+    ...(Object.keys(ports).length > 0 && { local_ports: ports }),
+  };
+  if (used.mesh_port === meshPort && used.has_no_port === instance.has_no_port && sameJson(used.local_ports, instance.local_ports))
+    return instance;
+  const { has_no_port: _noPort, local_ports: _ports, mesh_port: _meshPort, ...rest } = instance;
+  return { ...rest, ...used };
 }
 
 /** The sidecar of an instance. Allocates the control port and the upstream binds that the service does not have on the node yet. */

@@ -268,6 +268,13 @@ describe('an instance that is registered at a loopback address', () => {
     );
   });
 
+  it("gets no mesh port at another address than its node's, where no sidecar listens", () => {
+    const cluster = register(db, { ip: '127.0.0.1', mesh_port: 25_001 });
+    cluster.put('grant', grant);
+    cluster.settle();
+    assert.deepEqual([cluster.instances('db')[0]?.mesh_port, cluster.assignments('db')[0]?.mesh], [undefined, { mode: 'none' }]);
+  });
+
   it('is not covered by the grant of an app', () => {
     const cluster = register(db);
     cluster.put('grant', { ...grant, spec_sha256: 'a'.repeat(64) });

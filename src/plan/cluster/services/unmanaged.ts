@@ -120,11 +120,13 @@ function registeredPorts(service: Service, { extra_ports: before = [] }: Service
 }
 
 /** Assigns a registered instance to the agent of its node, which runs its sidecar and its probe. */
-function register(context: PlanContext, service: Service, view: InstanceView): void {
+function register(context: PlanContext, written: Service, view: InstanceView): void {
   const { record, assignment } = view;
-  const mode = meshModeOf(service);
   const node = view.node.entry?.record;
   if (!node) return;
+  // A sidecar listens at the node's address. At any other, callers would reach another program at its port.
+  const service: Service = record.ip === node.ip ? written : { ...written, mesh_mode: 'none' };
+  const mode = meshModeOf(service);
   const addr = appAddressOf({ node }, mode);
   const app = assignment?.record.app;
   const sameApp = app?.addr === addr && app.port === record.port;

@@ -131,7 +131,7 @@ export function extraEndpoint({ addr, container }: AppEndpoint, { app_port: port
 
 /** What decides where an app is reached. */
 export interface ReachedApp extends Pick<LocalInstance, 'unit' | 'memory'> {
-  assignment: Pick<Assignment, 'app' | 'extra_ports' | 'managed' | 'run'>;
+  assignment: Pick<Assignment, 'app' | 'extra_ports' | 'managed' | 'protocol' | 'run'>;
 }
 
 /**

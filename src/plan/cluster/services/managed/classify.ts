@@ -88,7 +88,7 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
 function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Service, node: Node): boolean {
   const mode = meshModeOf(service);
   const addr = appAddressOf({ node }, mode);
-  return assignment.mesh.mode === mode && assignment.app?.addr === addr && (instance.ip === node.ip || instance.pinned === true);
+  return assignment.mesh.mode === mode && assignment.app?.addr === addr && instance.ip === node.ip;
 }
 
 function specFor({ context, decision, service }: ManagedService, revision: string | undefined): ServiceRevision['spec'] | undefined {

@@ -277,7 +277,10 @@ export class MeshAgent implements Serving {
     }
     this.#problems = problems;
     const gone = [...this.#services].filter(([name]) => !services.has(name));
-    for (const [name, service] of gone) this.#remove(name, service);
+    for (const [name, service] of gone) {
+      service.forgetApps();
+      this.#remove(name, service);
+    }
     await Promise.all([...services.values()].map((config) => this.#applyOne(config)));
     this.#names?.follow([...this.#services.values()].flatMap((service) => this.#callerOf(service)));
     await this.#closeUnused();

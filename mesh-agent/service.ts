@@ -286,6 +286,11 @@ export class MeshService {
     await Promise.all([this.#byName.closed(), ...[...this.#listeners.values()].map(({ leave }) => leave(withinMs))]);
   }
 
+  /** For a service that has left this node. */
+  forgetApps(): void {
+    for (const inbound of this.#inbound.values()) inbound.forgetApp();
+  }
+
   /** Stops accepting, lets open connections finish for up to drainMs, then resets them. */
   async close(drainMs: number): Promise<void> {
     this.#closed = true;
@@ -375,6 +380,7 @@ export class MeshService {
       const take = (socket: Socket): Promise<void> => this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
       want(`upstream ${service}`, bind, () => this.#listenLocal(bind, take));
     }
+    for (const inbound of this.#inbound.values()) if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
     for (const [key, { stop }] of this.#listeners) {
       if (desired.has(key)) continue;
       this.#listeners.delete(key);

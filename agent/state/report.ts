@@ -3,6 +3,7 @@
 // Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
+import { hasMeshPorts } from '#plan/node/mesh.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { keyOf, parseKey } from '#model/keys.ts';
@@ -292,7 +293,8 @@ export class Reporter {
     const image = images.get(assignment.image_digest ?? assignment.run?.image ?? '');
     return {
       restarts: before + (restarts.get(name) ?? 0),
-      ...(memory.listening && { listening: memory.listening }),
+      // Callers use these ports also before the instance is ready.
+      ...(memory.listening && hasMeshPorts(view.snapshot.mesh.served, assignment) && { listening: memory.listening }),
       hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),

@@ -123,6 +123,14 @@ export class Inbound {
     return this.#handover.begin(withinMs);
   }
 
+  /** Opens no further connection to the app: its instance has ended, and another program may have its port. */
+  forgetApp(): void {
+    // Nothing can listen at port 0.
+    if (this.#instance.app.port === 0) return;
+    this.#instance = { ...this.#instance, app: { ...this.#instance.app, port: 0 } };
+    this.#http.appChanged();
+  }
+
   /** Stops accepting, lets open connections finish for up to drainMs, then resets them. */
   async close(drainMs: number): Promise<void> {
     this.#instance = { ...this.#instance, draining: true };

@@ -155,6 +155,11 @@ export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> 
   return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
 }
 
+/** Whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
+export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: LocalInstance['assignment']): boolean {
+  return served.get(service)?.instances.includes(id) === true;
+}
+
 /**
  * Whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or can't listen on a port. The
  * agent must ask, as a sidecar opens its ports only after it has read the policies, and does not report when it is done.
@@ -170,8 +175,11 @@ export function isMeshPending(
   };
   const lacksControl = ({ mesh, service }: LocalInstance['assignment']): boolean =>
     mesh.control !== undefined && !files.get(service)?.includes('control_addr');
+  const isUnserved = (one: LocalInstance['assignment']): boolean =>
+    !isServed({ mesh: { served } }, one) ||
+    (files.get(one.service)?.includes(`id = "${one.instance_id}"`) === true && !hasMeshPorts(served, one));
   const isAwaited = (one: LocalInstance['assignment']): boolean =>
-    one.desired === 'running' && files.has(one.service) && (lacksControl(one) || !isServed({ mesh: { served } }, one));
+    one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
   return [...files].some(isOld) || assignments.some(isAwaited) || [...served.values()].some(({ taken }) => taken.length > 0);
 }
 
@@ -265,6 +273,19 @@ function whyDue(certificate: CertificateView | undefined): string {
   return `its certificate ${certificate.state === 'expired' ? 'has expired' : 'is due for renewal'}`;
 }
 
+/** For a file whose other changes must wait: another program may take the port of an instance that has ended. */
+function removeEnded({ mesh, trustLevel }: NodeSnapshot, service: string, list: readonly MeshWork[]): NodeAction[] {
+  const text = mesh.files.get(service) ?? '';
+  const ids = [...text.matchAll(/^id = "(.*)"$/gm)].map(([, id]) => id);
+  const isHere = (id: unknown): boolean => list.some(({ work }) => work.assignment.instance_id === id);
+  if (trustLevel !== 'trusted' || ids.every(isHere)) return [];
+  const tables = text.split(/^(?=\[\[?[a-z]+\]\]?$)/m).filter((table) => {
+    const id = /^\[\[instance\]\]\nid = "(.*)"$/m.exec(table)?.[1];
+    return id === undefined || isHere(id);
+  });
+  return [{ kind: 'write_mesh_config', key: meshKey(service), service, content: tables.join(''), reason: 'an instance has ended' }];
+}
+
 function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly MeshWork[], blocked: Blocked[]): NodeAction[] {
   const { mesh } = snapshot;
   const key = meshKey(service);
@@ -274,17 +295,17 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
     actions.push({ kind: 'issue_certificate', key, service, first: !certificate, reason: whyDue(certificate) });
   }
   // The sidecar keeps the current certificate until the new one is here; the next plan then updates the configuration.
-  if (!certificate || certificate.state === 'expired') return actions;
   const onDisk = mesh.files.get(service);
+  if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
   // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
   const ours = snapshot.trustLevel === 'trusted' || list.some(({ work }) => work.outage === 'stop');
   const desired = ours ? configText(snapshot, service, list) : onDisk;
   if (desired === undefined) {
     if (onDisk === undefined) blocked.push({ key, ...explain('network_pending', { service }) });
-    return actions;
+    return [...removeEnded(snapshot, service, list), ...actions];
   }
   if (desired !== onDisk) {
-    if (arePortsPending(snapshot, service)) return actions;
+    if (arePortsPending(snapshot, service)) return [...removeEnded(snapshot, service, list), ...actions];
     actions.unshift({
       kind: 'write_mesh_config',
       key,

@@ -102,6 +102,13 @@ describe('states and reasons', () => {
     ['the sidecar serves it', at(servedFor('a', 'b'), probe({ ready: true })), 'starting', 'ready', undefined],
     ['another process uses its port', at(ownTaken, probe({ ready: true })), 'ready', 'unhealthy', 'port_taken'],
     [
+      'the same while its probe times out',
+      at(ownTaken, probe({ failures: 3, timeoutMs: 1000, unreadySinceMs: 1 })),
+      'ready',
+      'unhealthy',
+      'port_taken',
+    ],
+    [
       'the previous process may still release its port',
       at(ownTaken, probe({ ready: true, sinceMs: 999_000 })),
       'starting',

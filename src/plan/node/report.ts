@@ -117,6 +117,13 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   const { probe } = work.memory;
   const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
   const { app, health } = work.assignment;
+  const taken = needsMesh(snapshot, work.assignment) ? takenPort(snapshot, work.assignment) : undefined;
+  // A previous instance may keep its port for a moment.
+  const startedAt = work.unit.known ? work.unit.value?.startedAt : undefined;
+  const waitedMs = probe ? snapshot.monotonicMs - probe.sinceMs : snapshot.nowMs - (startedAt ?? snapshot.nowMs);
+  const whyUnserved = waitedMs >= sidecarPatienceMs ? reasonFields(taken ?? reasonOf('sidecar_pending')) : undefined;
+  // First, because callers also use an instance whose probe times out.
+  if (taken !== undefined) return notReady(record, whyUnserved);
   const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
   // An image may have a check of its own, also if the app has no port.
   if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
@@ -138,13 +145,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   }
   // After a crash its reason stays, so that it does not flap.
   if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
-  if (!needsMesh(snapshot, work.assignment)) return { state: 'ready' };
-  const taken = takenPort(snapshot, work.assignment);
-  if (taken !== undefined || (record.state !== 'ready' && !isServed(snapshot, work.assignment))) {
-    // A previous instance may keep its port for a moment.
-    const long = work.memory.probe !== undefined && snapshot.monotonicMs - work.memory.probe.sinceMs >= sidecarPatienceMs;
-    return notReady(record, long ? reasonFields(taken ?? reasonOf('sidecar_pending')) : undefined);
-  }
+  if (needsMesh(snapshot, work.assignment) && record.state !== 'ready' && !isServed(snapshot, work.assignment))
+    return notReady(record, whyUnserved);
   return { state: 'ready' };
 }
 

@@ -22,7 +22,7 @@ export function tunnelTarget(work: ReachedApp, port: number | undefined, listene
   if (isMain && (container === 'own' || listens(work.assignment))) return { host, port: app.port };
   if (port === undefined) return undefined;
   const extra = work.assignment.extra_ports?.find((one) => one.port === port);
-  if (extra) return { host, port: extraEndpoint(app, extra).port };
+  if (extra && listens(work.assignment)) return { host, port: extraEndpoint(app, extra).port };
   if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
   const found = listeners().find((one) => one.port === port);
   return found && { host: wildcards.includes(found.address) ? host : found.address, port };

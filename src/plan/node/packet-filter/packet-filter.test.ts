@@ -268,6 +268,39 @@ test('the sidecar gets the port of a process only if the process has started the
   assert.deepEqual([isListed('running'), isListed('exited')], [true, true]);
 });
 
+test('the port of a process that has left stays closed to the sidecars until they have forgotten it', () => {
+  const [tool, filter] = [process('tool-0', 'tool', 'app'), { sidecarUid: 901 }];
+  const first = rulesIn(node({}, filter, { assignments: [tool] }));
+  const setsWith = (mesh: Partial<NodeSnapshot['mesh']>): string[][] => {
+    const rules = rulesIn(node(afterWrite(first), filter, { assignments: [], mesh: { ...nodeState().mesh, ...mesh } }));
+    return [elementsOf('called_ports', rules), elementsOf('called_users', rules)];
+  };
+  const closed = [[`${tool.app?.addr} . ${tool.app?.port}`], []];
+  assert.deepEqual(setsWith({ files: new Map([['tool', `app_addr = "${tool.app?.addr}:${tool.app?.port}"`]]) }), closed);
+  const behind = { configDigest: 'old', instances: [], fingerprintSha256: '', trusts: [], problems: [], taken: [] };
+  assert.deepEqual(setsWith({ served: new Map([['tool', behind]]) }), closed);
+  assert.deepEqual(setsWith({}), [[], []]);
+});
+
+test('an instance that has ended leaves the file of its sidecar, also while other changes of it wait', () => {
+  const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
+  const extra_ports = [{ protocol: 'tcp', port: 5432, app_port: 5432, mesh_port: 20_900 }] as const;
+  const written = (ids: string[], mesh: Partial<NodeSnapshot['mesh']>): string | undefined => {
+    const assignments = ids.map((id) => ({ ...process(id, 'tool'), extra_ports: [...extra_ports] }));
+    const engines = {
+      docker: undefined,
+      process: { known: true, value: ids.map((id) => unit(id, { state: 'running' }, 'tool')) },
+    } as const;
+    const { actions } = planNode(nodeState({ assignments, engines, mesh: { ...nodeState().mesh, ...mesh } }));
+    return actions.find((one) => one.kind === 'write_mesh_config')?.content;
+  };
+  const good = { certificates: new Map([['tool', certificate]]) };
+  const files = new Map([['tool', written(['tool-0', 'tool-1'], good) ?? '']]);
+  const expired = { certificates: new Map([['tool', { ...certificate, state: 'expired' } as const]]), files };
+  for (const id of ['tool-0', 'tool-1']) assert.equal(written([id], expired), written([id], good));
+  assert.equal(written(['tool-0', 'tool-1'], expired), undefined);
+});
+
 test('the upstream of a process gets only rules that know both ends, also while its port closes', () => {
   const tool = process('tool-0', 'tool', 'app');
   const first = rulesIn(node({}, {}, { assignments: [{ ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 7600 }] } }] }));

@@ -37,6 +37,7 @@ import {
   type LocalCaller,
   type NamedPort,
   type PrivatePort,
+  calledPortsIn,
   closedSidecarPortsIn,
   type SidecarPort,
   tableText,
@@ -273,7 +274,10 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     sidecarPorts: [...withSidecar(snapshot).flatMap((one) => exclusivePortsOf(snapshot, one)), ...closing],
     // A service gets no rule for the private port of another one by claiming it.
     upstreamPorts: upstreams.filter((one) => !privatePorts.some((other) => addressOf(other) === addressOf(one))),
-    calledPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
+    calledPorts: [
+      ...[...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
+      ...endedPortsOf(snapshot, packetFilter),
+    ],
     fixedPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     exactAddresses: packetFilter.exactAddresses ?? [],
@@ -374,12 +378,26 @@ function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid
   return ports.map((port) => ({ ...port, uid }));
 }
 
+/** The ports of processes that have left, as long as a sidecar may still call them. */
+function endedPortsOf({ assignments, leaving, mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[] {
+  const assigned = new Set(
+    [...assignments, ...leaving].flatMap((one) => [...appPortsOf(one, true), ...appPortsOf(one, false)]).map(addressOf),
+  );
+  const ended = calledPortsIn((view.known && view.value.written?.rules) || '').filter((port) => !assigned.has(addressOf(port)));
+  const isNamed = (port: SidecarPort): boolean => [...mesh.files.values()].some((file) => file.includes(`app_addr = "${addressOf(port)}"`));
+  return ended.length > 0 && isSidecarBehind(mesh) ? ended : ended.filter(isNamed);
+}
+
+function isSidecarBehind({ files, served }: NodeSnapshot['mesh']): boolean {
+  return [...served].some(([service, { configDigest }]) => configDigest !== sha256Hex(files.get(service) ?? ''));
+}
+
 /** The ports of `closedSidecarPortsIn` for the last rules at which a sidecar may still listen. */
 function closingPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[][] {
   const { mesh } = snapshot;
   const lists = closedSidecarPortsIn((view.known && view.value.written?.rules) || '');
   if (lists.flat().length === 0) return [];
-  const isBehind = [...mesh.served].some(([service, { configDigest }]) => configDigest !== sha256Hex(mesh.files.get(service) ?? ''));
+  const isBehind = isSidecarBehind(mesh);
   const files = [...mesh.files.values()].join();
   const foreign = new Set(withSidecar(snapshot).flatMap((one) => foreignBindsOf(snapshot, one).map(addressOf)));
   const mayListen = (address: string): boolean => !foreign.has(address) && (isBehind || files.includes(`"${address}"`));

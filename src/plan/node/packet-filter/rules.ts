@@ -77,8 +77,8 @@ export interface FilterFacts {
   privatePorts: readonly PrivatePort[];
   sidecarPorts: readonly SidecarPort[];
   fixedPorts: readonly FixedPort[];
-  /** Ports of processes at which only their user accepts the sidecars' connections. */
-  calledPorts?: readonly FixedPort[];
+  /** Ports of processes at which only their user accepts the sidecars' connections; without a user, no program does. */
+  calledPorts?: readonly (SidecarPort & { uid?: number })[];
   upstreamPorts?: readonly UpstreamPort[];
   callers: readonly LocalCaller[];
   extraPorts: readonly NamedPort[];
@@ -111,16 +111,25 @@ export function tableText(facts: FilterFacts): string {
 
 /** The ports of sidecars that a result of `tableText` closes to other users: as private ports, and as those of `upstreams`. */
 export function closedSidecarPortsIn(rules: string): [privatePorts: SidecarPort[], upstreamPorts: SidecarPort[]] {
-  const elementsOf = (name: string): Set<string> => {
-    const lists = [...rules.matchAll(new RegExp(`^  set ${name}6? .* elements = \\{ (.*) \\};`, 'gm'))];
-    return new Set(lists.flatMap(([, list = '']) => list.split(', ')));
-  };
-  const portsOf = (elements: Set<string>): SidecarPort[] =>
-    [...elements].map((element) => {
-      const [address = '', port] = element.split(' . ');
-      return { address, port: Number(port) };
-    });
-  return [portsOf(elementsOf('private_ports').intersection(elementsOf('sidecar_ports'))), portsOf(elementsOf('upstream_ports'))];
+  const [ofApps, ofSidecars] = [elementsOf(rules, 'private_ports'), elementsOf(rules, 'sidecar_ports')];
+  return [portsOf(ofApps.intersection(ofSidecars)), portsOf(elementsOf(rules, 'upstream_ports'))];
+}
+
+/** The `calledPorts` of a result of `tableText`, without their users. */
+export function calledPortsIn(rules: string): SidecarPort[] {
+  return portsOf(elementsOf(rules, 'called_ports'));
+}
+
+function elementsOf(rules: string, name: string): Set<string> {
+  const lists = [...rules.matchAll(new RegExp(`^  set ${name}6? .* elements = \\{ (.*) \\};`, 'gm'))];
+  return new Set(lists.flatMap(([, list = '']) => list.split(', ')));
+}
+
+function portsOf(elements: Set<string>): SidecarPort[] {
+  return [...elements].map((element) => {
+    const [address = '', port] = element.split(' . ');
+    return { address, port: Number(port) };
+  });
 }
 
 function set(name: string, type: string, elements: readonly string[], flags = ''): string {

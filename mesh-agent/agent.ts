@@ -71,6 +71,8 @@ export class MeshAgent implements Serving {
   readonly #options: MeshAgentOptions;
   readonly #source: ConfigSource;
   readonly #services = new Map<string, MeshService>();
+  /** Removed or replaced services whose connections are still open. */
+  readonly #closing = new Set<MeshService>();
   readonly #clusters = new Map<string, Promise<Cluster>>();
   readonly #ready = new Map<string, Cluster>();
   /** Current endpoints of each store, from the latest configuration. */
@@ -277,10 +279,9 @@ export class MeshAgent implements Serving {
     }
     this.#problems = problems;
     const gone = [...this.#services].filter(([name]) => !services.has(name));
-    for (const [name, service] of gone) {
-      service.forgetApps();
-      this.#remove(name, service);
-    }
+    for (const [name, service] of gone) this.#remove(name, service);
+    for (const service of [...this.#closing, ...this.#services.values()])
+      service.keepApps(services.get(service.config.name)?.instances ?? []);
     await Promise.all([...services.values()].map((config) => this.#applyOne(config)));
     this.#names?.follow([...this.#services.values()].flatMap((service) => this.#callerOf(service)));
     await this.#closeUnused();
@@ -353,8 +354,10 @@ export class MeshAgent implements Serving {
   #remove(name: string, service: MeshService): void {
     this.#services.delete(name);
     this.#unfinished.delete(name);
+    this.#closing.add(service);
     service
       .close(this.#options.limits.drainMs)
+      .finally(() => this.#closing.delete(service))
       .catch((thrown: unknown) => this.#options.log.error({ err: thrown, service: name }, 'could not close a service'));
     this.#options.metrics.certificateExpiry.remove({ service: name });
     this.#options.metrics.problems.remove({ service: name });

@@ -75,6 +75,8 @@ export class MeshService {
   readonly #outbound: Outbound;
   /** By `inboundName`. */
   readonly #inbound = new Map<string, Inbound>();
+  /** These, and the ports that still close. */
+  readonly #reaching = new Set<Inbound>();
   readonly #listeners = new Map<string, Listener>();
   /** Connections of the app to virtual addresses. */
   readonly #byName = new LocalConnections();
@@ -286,9 +288,9 @@ export class MeshService {
     await Promise.all([this.#byName.closed(), ...[...this.#listeners.values()].map(({ leave }) => leave(withinMs))]);
   }
 
-  /** For a service that has left this node. */
-  forgetApps(): void {
-    for (const inbound of this.#inbound.values()) inbound.forgetApp();
+  /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */
+  keepApps(instances: ServiceConfig['instances']): void {
+    for (const inbound of this.#reaching) if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
   }
 
   /** Stops accepting, lets open connections finish for up to drainMs, then resets them. */
@@ -380,7 +382,6 @@ export class MeshService {
       const take = (socket: Socket): Promise<void> => this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
       want(`upstream ${service}`, bind, () => this.#listenLocal(bind, take));
     }
-    for (const inbound of this.#inbound.values()) if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
     for (const [key, { stop }] of this.#listeners) {
       if (desired.has(key)) continue;
       this.#listeners.delete(key);
@@ -448,9 +449,11 @@ export class MeshService {
     });
     await inbound.listen();
     this.#inbound.set(name, inbound);
+    this.#reaching.add(inbound);
     return {
       stop: async (drainMs) => {
         await inbound.close(drainMs);
+        this.#reaching.delete(inbound);
         if (this.#inbound.get(name) === inbound) this.#inbound.delete(name);
       },
       leave: (withinMs) => inbound.leave(withinMs),

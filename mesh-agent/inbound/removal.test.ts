@@ -9,8 +9,13 @@ import { test } from 'node:test';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { defaultConfigDir, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
-const removals: Record<string, (mesh: Mesh) => Promise<void>> = {
+const removals: Record<string, (mesh: Mesh, instance: { id: string; app: number; mesh: number }) => Promise<void>> = {
   instance: (mesh) => mesh.place({ name: 'back', instances: [] }),
+  'instance from a replaced service': async (mesh, instance) => {
+    await mesh.place({ name: 'back', protocol: 'tcp', instances: [instance] });
+    await mesh.agent.reload();
+    await mesh.place({ name: 'back', protocol: 'tcp', instances: [] });
+  },
   service: (mesh) => rm(join(mesh.dir, defaultConfigDir, 'back.toml')),
 };
 
@@ -38,7 +43,7 @@ for (const [what, remove] of Object.entries(removals))
 
     const late = begin();
     assert.match(await begin()(), /^HTTP\/1.1 200/);
-    await remove(mesh);
+    await remove(mesh, instance);
     await mesh.agent.reload();
     assert.doesNotMatch(await late().catch(String), /^HTTP\/1.1 200/);
   });

@@ -222,6 +222,11 @@ describe('states and reasons', () => {
   for (const [name, snapshot, before, state, reason] of table) {
     test(name, () => assert.deepEqual(verdict(snapshot, record(before)), [state, reason]));
   }
+  // Callers use a slow instance, so it must have been served.
+  const slow = probe({ failures: 3, timeoutMs: 1000, unreadySinceMs: 1 });
+  const timeoutOf = (change: Partial<NodeSnapshot>): unknown =>
+    wholeVerdict(at(change, slow), record('starting')).reason_details?.['timeout_ms'];
+  assert.deepEqual([timeoutOf(meshed), timeoutOf(servedFor('a'))], [undefined, 1000]);
 });
 
 test('an app without a port is ready after it has run for a while, and keeps the reason of a crash until then', () => {

@@ -23,7 +23,7 @@ import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
 import { mostSources } from '#plan/volumes/placement.ts';
 import { sameJson } from '#model/json.ts';
-import { observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
+import { isSlow, observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';
 import { hookProblem } from './health/pre-stop.ts';
@@ -136,9 +136,11 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
       const counted = probe.failures > 0 || record.state !== 'starting';
       if (!counted) return notReady(record, undefined);
       const enough = record.state !== 'starting' || probe.failures >= limit;
+      // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer there.
+      const isServing = !needsMesh(snapshot, work.assignment) || isCalled || isSlow(record) || isServed(snapshot, work.assignment);
       const reason = reasonOf('probe_failed', {
         problem: probe.reason,
-        timeout_ms: probe.unreadySinceMs === undefined ? undefined : probe.timeoutMs,
+        timeout_ms: probe.unreadySinceMs === undefined || !isServing ? undefined : probe.timeoutMs,
       });
       return { state: enough ? 'unhealthy' : 'starting', ...reasonFields(reason) };
     }

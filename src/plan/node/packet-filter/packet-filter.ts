@@ -264,6 +264,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   const [closing = [], closingUpstreams = []] = closingPortsOf(snapshot, packetFilter);
   const privatePorts = [...privatePortsOf(snapshot, packetFilter, users), ...closing.map((port) => ({ ...port, isApp: false }))];
   const upstreams = [...processes(snapshot).flatMap((one) => upstreamPortsOf(snapshot, one)), ...closingUpstreams];
+  const called = [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one));
   return tableText({
     table: tableOf(clusterId, nodeId),
     agentUid: packetFilter.agentUid,
@@ -274,10 +275,7 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
     sidecarPorts: [...withSidecar(snapshot).flatMap((one) => exclusivePortsOf(snapshot, one)), ...closing],
     // A service gets no rule for the private port of another one by claiming it.
     upstreamPorts: upstreams.filter((one) => !privatePorts.some((other) => addressOf(other) === addressOf(one))),
-    calledPorts: [
-      ...[...snapshot.assignments, ...snapshot.leaving].flatMap((one) => calledPortsOf(snapshot, packetFilter, one)),
-      ...endedPortsOf(snapshot, packetFilter),
-    ],
+    calledPorts: [...called, ...endedPortsOf(snapshot, packetFilter, called)],
     fixedPorts: [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => fixedPortsOf(snapshot, one, users)),
     extraPorts: range === undefined ? [] : extraPortsOf(packetFilter.addresses),
     exactAddresses: packetFilter.exactAddresses ?? [],
@@ -379,10 +377,14 @@ function calledPortsOf(snapshot: NodeSnapshot, { agentUid, sidecarUid = agentUid
 }
 
 /** The ports of processes that have left, as long as a sidecar may still call them. */
-function endedPortsOf({ assignments, leaving, mesh }: NodeSnapshot, { view }: PacketFilterSnapshot): SidecarPort[] {
-  const assigned = new Set(
-    [...assignments, ...leaving].flatMap((one) => [...appPortsOf(one, true), ...appPortsOf(one, false)]).map(addressOf),
-  );
+function endedPortsOf(snapshot: NodeSnapshot, { view }: PacketFilterSnapshot, called: readonly SidecarPort[]): SidecarPort[] {
+  const { assignments, mesh } = snapshot;
+  // An app that has not started may never get its port.
+  const hasPorts = (one: Assignment): boolean =>
+    !one.managed ||
+    knownUnits(snapshot, driverOf(one)).some(({ labels, state }) => labels.instance === one.instance_id && state === 'running');
+  const others = assignments.filter(hasPorts).flatMap((one) => [...appPortsOf(one, true), ...appPortsOf(one, false)]);
+  const assigned = new Set([...called, ...others].map(addressOf));
   const ended = calledPortsIn((view.known && view.value.written?.rules) || '').filter((port) => !assigned.has(addressOf(port)));
   const isNamed = (port: SidecarPort): boolean => [...mesh.files.values()].some((file) => file.includes(`app_addr = "${addressOf(port)}"`));
   return ended.length > 0 && isSidecarBehind(mesh) ? ended : ended.filter(isNamed);

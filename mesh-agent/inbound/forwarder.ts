@@ -58,7 +58,8 @@ export class Forwarder {
   async #splice(connection: Connection, peer: Peer, { backlog }: Client): Promise<void> {
     const { otherPort, stream, remote } = connection;
     const { clock, instance, limits, metrics, service, log } = this.#context;
-    const address = { ...instance().app, ...(otherPort && instance().app.port !== 0 && { port: otherPort.port }) };
+    if (instance().app.port === 0) return resetStream(stream);
+    const address = { ...instance().app, ...(otherPort && { port: otherPort.port }) };
     let app: Duplex;
     try {
       app = await (otherPort?.isUdp ? openUdp(address) : openTcp(clock, address, limits.appConnectMs));

@@ -31,7 +31,8 @@ import { mainPortDueInMs, settlesInMs } from './health/settling.ts';
 import { identityKey, identityProblem } from './certificates/node-certificate.ts';
 import { endFacts, listens, neverBegan, taskVerdict, type Verdict } from './job.ts';
 import { needsMesh, portOf } from './service-addresses.ts';
-import { isServed, takenPort } from './mesh.ts';
+import { appEndpoint } from './containers/address.ts';
+import { hasMeshPorts, isServed, takenPort } from './mesh.ts';
 import { takenAddresses } from './new-ports.ts';
 import { downAfterExits, instanceKey, instanceName, meshKey, type NodePlan, type NodeSnapshot, type TaskEnd } from './snapshot.ts';
 import { appliedRevision, uncertifiedHosts } from './caddy.ts';
@@ -137,7 +138,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
       if (!counted) return notReady(record, undefined);
       const enough = record.state !== 'starting' || probe.failures >= limit;
       // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer there.
-      const isServing = !needsMesh(snapshot, work.assignment) || isCalled || isSlow(record) || isServed(snapshot, work.assignment);
+      const isServing = isCalled || isSlow(record) || !awaitsSidecar(snapshot, work);
       const reason = reasonOf('probe_failed', {
         problem: probe.reason,
         timeout_ms: probe.unreadySinceMs === undefined || !isServing ? undefined : probe.timeoutMs,
@@ -147,9 +148,16 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
   }
   // After a crash its reason stays, so that it does not flap.
   if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
-  if (needsMesh(snapshot, work.assignment) && record.state !== 'ready' && !isServed(snapshot, work.assignment))
-    return notReady(record, whyUnserved);
+  if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
   return { state: 'ready' };
+}
+
+/** A container of a stack gets calls at its mesh port also if it declares no port. */
+function awaitsSidecar(snapshot: NodeSnapshot, work: LocalInstance): boolean {
+  const { assignment } = work;
+  if (!needsMesh(snapshot, assignment)) return false;
+  const isOpen = assignment.mesh.every_port === true && appEndpoint(work)?.container === 'own';
+  return !(isOpen ? hasMeshPorts(snapshot.mesh.served, assignment) : isServed(snapshot, assignment));
 }
 
 /** What an agent reports about an instance besides its state. */

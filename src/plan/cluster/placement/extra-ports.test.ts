@@ -175,3 +175,15 @@ test('an instance without ports is marked, also while its service gets some', ()
   cluster.settle();
   assert.deepEqual(marks(), [undefined]);
 });
+
+test('an instance without ports gets no calls when it joins a stack, but a successor', () => {
+  const cluster = clusterOf('a');
+  const service: Service = { name: 's-web', ports: {}, protocol: 'tcp', run: { image: 'app:1' } };
+  cluster.put('service', service);
+  cluster.settle();
+  const [first] = cluster.instances('s-web');
+  cluster.put('service', { ...service, stack: 's' });
+  cluster.settle();
+  const found = cluster.instances('s-web').map(({ has_no_port: isMarked, instance_id: id }) => [isMarked, id === first?.instance_id]);
+  assert.deepEqual(found, [[undefined, false]]);
+});

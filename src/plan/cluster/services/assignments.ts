@@ -184,8 +184,8 @@ export function withLocalPorts(instance: ServiceInstance, { mesh, protocol }: Pi
   const used = {
     // Callers use a mesh port whenever the record has one.
     ...(mesh.mode !== 'none' && meshPort !== undefined && { mesh_port: meshPort }),
-    // Another program may listen there.
-    ...(protocol === undefined && !mesh.every_port && { has_no_port: true }),
+    // Another program may listen there. A ready instance keeps the mark, or callers would come before its sidecar.
+    ...(protocol === undefined && (!mesh.every_port || instance.has_no_port) && { has_no_port: true }),
     ...(Object.keys(ports).length > 0 && { local_ports: ports }),
   };
   if (used.mesh_port === meshPort && used.has_no_port === instance.has_no_port && sameJson(used.local_ports, instance.local_ports))

@@ -88,6 +88,7 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
 function fitsNode(assignment: Assignment, instance: ServiceInstance, service: Service, node: Node): boolean {
   const mode = meshModeOf(service);
   const addr = appAddressOf({ node }, mode);
+  if (instance.has_no_port && assignment.mesh.every_port) return false;
   return assignment.mesh.mode === mode && assignment.app?.addr === addr && instance.ip === node.ip;
 }
 

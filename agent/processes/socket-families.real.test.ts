@@ -48,3 +48,10 @@ test('without unix sockets, Node.js, a shell and Perl start children and find us
   const program = `process.stdout.write(require('node:child_process').execSync(${JSON.stringify(script)}))`;
   assert.equal(await printed(false, process.execPath, '-e', program), 'root\n');
 });
+
+test("a process has none of the kernel's keyrings", async () => {
+  const addKey = process.arch === 'x64' ? 248 : 217;
+  const script = `for (${addKey} .. ${addKey + 2}) { syscall($_, 0, 0, 0, 0, 0); print $!{ENOSYS} ? 'missing ' : 'present ' }`;
+  assert.equal((await promisify(execFile)('perl', ['-e', script])).stdout, 'present present present ');
+  assert.equal(await printed(true, 'perl', '-e', script), 'missing missing missing ');
+});

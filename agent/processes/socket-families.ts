@@ -1,14 +1,15 @@
 // A seccomp filter for confined processes. The packet filter sees no vsock and the like, and knows the receiver only for TCP and UDP.
 // Guarantees: a process creates only unix sockets, those for TCP, UDP and ping, and netlink sockets for routes. The other ways to a socket
-// are closed: io_uring, and the system calls of another architecture, such as `socketcall`.
+// are closed: io_uring, and the system calls of another architecture, such as `socketcall`. So are the kernel's keyrings: all processes
+// would share that of the agent, and a missing key makes the kernel start a program as root.
 import { PhotonError } from '#model/errors.ts';
 
 /** `audit`: how the kernel names the architecture. The others are numbers of system calls. */
-type Calls = Record<'audit' | 'seccomp' | 'socket' | 'socketpair', number>;
+type Calls = Record<'audit' | 'seccomp' | 'socket' | 'socketpair', number> & { keys: number[] };
 
 const architectures: Partial<Record<string, Calls>> = {
-  x64: { audit: 0xc000_003e, seccomp: 317, socket: 41, socketpair: 53 },
-  arm64: { audit: 0xc000_00b7, seccomp: 277, socket: 198, socketpair: 199 },
+  x64: { audit: 0xc000_003e, seccomp: 317, socket: 41, socketpair: 53, keys: [248, 249, 250] },
+  arm64: { audit: 0xc000_00b7, seccomp: 277, socket: 198, socketpair: 199, keys: [217, 218, 219] },
 };
 const ioUringSetup = 425;
 /** The calls of x32 have the architecture of x64. */
@@ -64,7 +65,7 @@ function filterOf(calls: Calls, hasUnix: boolean): Instruction[] {
     load(fields.call),
     skipUnlessX32,
     missing,
-    ...ifAny([ioUringSetup], [missing]),
+    ...ifAny([ioUringSetup, ...calls.keys], [missing]),
     ...ifAny([calls.socket], ofSocket),
     ...ifAny([calls.socketpair], ofPair),
     allow,

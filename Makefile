@@ -14,7 +14,7 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build check test test-files test-real test-all coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup build package check test test-files test-real test-all coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
 check test test-real test-all: export GOGC := 400
@@ -37,6 +37,10 @@ $(validators): node_modules/.setup schemas/validators.ts src/model/drivers.ts $(
 
 build: $(validators) ## Build the single-file executables in dist/
 	node build.ts
+
+package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64 in dist/. Needs dpkg-deb and rpmbuild
+	@e2e/setup.sh package
+	node src/package/main.ts
 
 check: $(validators) ## Check types, lint and import rules, format, dead code, generated files and words
 	tsc --checkers 2

@@ -180,7 +180,7 @@ const withoutRemoteShell: Plugin = {
 };
 
 /** The native part of LMDB, in the same directory as the store's program. */
-const nativeName = 'photoncloud-chainfire.node';
+export const nativeName = 'photoncloud-chainfire.node';
 
 function nativeLmdb(): string {
   const directory = dirname(createRequire(join(root, 'package.json')).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`));
@@ -234,9 +234,9 @@ async function licenseOf(packageDir: string): Promise<string> {
 
 if (import.meta.main) {
   const outDir = join(root, 'dist');
-  // Removes old files that are no longer built, so that they are not run by mistake. Files ending in `.new` may belong to a parallel build.
+  // Removes old files that are no longer built, so that they are not run by mistake. Packages stay, and `.new` may be of a parallel build.
   for (const entry of await readdir(outDir).catch(() => [])) {
-    if (!(entry in programs) && entry !== nativeName && !entry.endsWith('.new'))
+    if (!(entry in programs) && entry !== nativeName && !/^photoncloud[-_]\d|^SHA256SUMS$|\.new$/.test(entry))
       await rm(join(outDir, entry), { recursive: true, force: true });
   }
   await buildPrograms(outDir);

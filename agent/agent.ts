@@ -116,6 +116,7 @@ class NodeAgent implements Agent {
     const pass = { reading, snapshot, work, plan: planNode(snapshot, work) };
     this.#lastPass = pass;
     for (const part of this.#list) await part.follow?.(pass);
+    this.#interfaces.watchdog?.();
     const due = [planAgainInMs(snapshot, work), executor.nextRetryInMs()].filter((ms) => ms !== undefined);
     if (reading.nodeDeleted === undefined) due.push(deletionKnownAfterMs);
     return due.length === 0 ? {} : { againInMs: Math.max(10, Math.min(...due)) };

@@ -16,6 +16,8 @@ export interface Flags {
   logFormat?: LogFormat;
   /** Absent if the machine does not join. */
   join?: JoinOptions & { start: boolean };
+  /** Only for `clean`. */
+  clean?: { volumes: boolean };
 }
 
 interface JoinFlags extends Flags {
@@ -42,6 +44,7 @@ const next = 'See --help';
 /** Returns undefined if the operator only asked for help. `args`: without the program's name. */
 export async function readFlags(args: readonly string[]): Promise<Flags | undefined> {
   if (args[0] === 'join') return readJoin(args.slice(1));
+  if (args[0] === 'clean') return { config: defaultConfigFile, clean: { volumes: args[1] === '--volumes' } };
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)
     .requiredOption('--config <file>', 'configuration file: node-agent.toml')
@@ -51,7 +54,7 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
 }
 
 async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
-  const join = command('photoncloud-agent join', 'join this machine to a cluster, then run its agent')
+  const join = command('photoncloud-agent join', 'join this machine to a cluster, then start its agent')
     .argument('<url...>', 'one or more controllers: https://HOST:PORT')
     .requiredOption('--ca-fingerprint <sha256:hex>', "fingerprint of the cluster's root CA")
     .option(

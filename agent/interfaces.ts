@@ -49,6 +49,8 @@ export interface SidecarUser extends UserIds {
 }
 
 export interface AgentInterfaces {
+  /** Called after each successful pass. */
+  watchdog?: () => void;
   store: Store;
   /** Current endpoints of the store. Default: the configured ones. */
   storeEndpoints?: () => readonly string[];

@@ -4,6 +4,8 @@ import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
+import { currentRelease, linkRelease, ownRelease, startUnit } from '#platform/system/release.ts';
+import { createWatchdog, hasSystemd } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/main.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -15,7 +17,8 @@ import type { VolumeReport } from '#api/protocol.ts';
 import { createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
-import { type AgentConfig, pathsOf, readAgentConfig } from './config.ts';
+import { clean } from './clean.ts';
+import { type AgentConfig, defaultConfigFile, pathsOf, readAgentConfig } from './config.ts';
 import { KnownControllers } from './identity/controller-addresses.ts';
 import type { Driver } from './drivers/driver.ts';
 import { type Engines, enginesOf, storeOf } from './drivers/engines.ts';
@@ -62,6 +65,7 @@ interface MainInterfaces extends AgentInterfaces {
 }
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
+  const watchdog = createWatchdog(systemClock, log);
   const paths = pathsOf(config.data_dir);
   const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
@@ -93,6 +97,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   return {
     ...own,
     ...api,
+    watchdog,
     clock: systemClock,
     random: systemRandom,
     log,
@@ -187,11 +192,15 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
     outwardAddress,
     say,
   };
+  const release = process.getuid?.() === 0 ? await ownRelease() : undefined;
+  if (release && !(await currentRelease())) await linkRelease(release);
   const config = await joinCluster(interfaces, join, signal).catch((thrown: unknown) => goOn(thrown, join));
   const runs = await runsAlready(config);
+  const isUnit = release !== undefined && join.start && file === defaultConfigFile && hasSystemd();
   if (runs) say('its agent is already running, and loads the new identity by itself');
+  else if (isUnit) await startUnit('photoncloud-agent').then(() => say('its agent runs as photoncloud-agent.service'));
   else say(`${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`);
-  return join.start && !runs ? config : undefined;
+  return join.start && !runs && !isUnit ? config : undefined;
 }
 
 /** If a machine that joined before can't join again, its agent still starts, because its apps need it, as after a reboot. */
@@ -212,7 +221,7 @@ async function run(signal: AbortSignal): Promise<number> {
     if (signal.aborted) resolve(undefined);
   });
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
-  if (config) await serve(config, flags, stopped);
+  if (config) await (flags.clean ? clean(config, flags.clean) : serve(config, flags, stopped));
   return exitCodes.done;
 }
 

@@ -53,6 +53,8 @@ export interface ControllerPorts {
   audit?: AuditChain;
   /** Without them, no node is suspended. */
   users?: NodeUsers;
+  /** Called after each successful pass. */
+  watchdog?: () => void;
 }
 
 export interface ControllerConfig {
@@ -159,7 +161,13 @@ class ClusterController implements Controller {
       onOutcome: config.observer?.onEvents,
     });
     this.#eventBound = new EventBound({ ...ports, clusterId: config.clusterId, fence });
-    this.#runner = createRunner({ clock, random, log, pass: (pass) => this.#pass(pass) });
+    this.#runner = createRunner({
+      clock,
+      random,
+      log,
+      pass: (pass) => this.#pass(pass),
+      onPass: ({ failed }) => failed || ports.watchdog?.(),
+    });
     this.#images =
       ports.registries && new ImageDigests({ clock, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.

@@ -6,6 +6,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
+import { createWatchdog } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/main.ts';
 import type { Log } from '#platform/ports.ts';
@@ -40,6 +41,7 @@ await runMain({
 async function serve(settings: ControllerSettings, signal: AbortSignal): Promise<void> {
   const { cluster } = settings;
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
+  const watchdog = createWatchdog(systemClock, log);
   const authorities = await openConfiguredCa(settings, log);
   const { store, endpoints, users } = openOwnStore(cluster, {
     authorities,
@@ -74,7 +76,18 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
       reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
   };
   const controller = await createController(
-    { store, clock: systemClock, random: systemRandom, log, files: diskFiles, registries: new RegistryClient(), network, audit, users },
+    {
+      store,
+      clock: systemClock,
+      random: systemRandom,
+      log,
+      files: diskFiles,
+      registries: new RegistryClient(),
+      network,
+      audit,
+      users,
+      watchdog,
+    },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,

@@ -3,8 +3,9 @@
 # network namespaces, an image registry, an ACME server, shells, Prometheus, and clients and databases for tests of the mesh, with
 # gRPC for Go and Python, and programs that need the capabilities of a container.
 # debootstrap builds the root file system of booted machines.
-# `all` also installs the servers that only `make test-all` puts into images.
+# `all` also installs the servers that only `make test-all` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
+# `package` installs only the tools of `make package`.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
 set -euo pipefail
@@ -26,11 +27,17 @@ declare -A file_of=(
 if [[ ${1:-} == all ]]; then
   package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
   package_of+=([s6-svscan]=s6 [gosu]=gosu [php]=php-cli)
+  package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db)
+  file_of+=([libstdc++6-arm64-cross]=/usr/aarch64-linux-gnu/lib/libstdc++.so.6)
   file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
 fi
 if [[ ${1:-} == bench-mesh ]]; then
   package_of+=([haproxy]=haproxy [nginx]=nginx [stunnel4]=stunnel4)
   file_of+=([libnginx-mod-stream]=/usr/lib/nginx/modules/ngx_stream_module.so)
+fi
+if [[ ${1:-} == package ]]; then
+  package_of=([dpkg-deb]=dpkg [rpmbuild]=rpm)
+  file_of=()
 fi
 if [[ ${1:-} == list ]]; then
   printf '%s\n' "${!package_of[@]}"
@@ -43,7 +50,7 @@ for command in "${!package_of[@]}"; do
   command -v "$command" >/dev/null || missing+=("$command")
 done
 # A dynamically linked busybox can't run in an empty image.
-if command -v busybox >/dev/null && ldd "$(command -v busybox)" >/dev/null 2>&1; then missing+=(busybox); fi
+if [[ ${package_of[busybox]:-} ]] && command -v busybox >/dev/null && ldd "$(command -v busybox)" >/dev/null 2>&1; then missing+=(busybox); fi
 for package in "${!file_of[@]}"; do
   [[ -e ${file_of[$package]} ]] && continue
   package_of[$package]=$package

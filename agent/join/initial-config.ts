@@ -2,6 +2,10 @@
 import { realpath, stat } from 'node:fs/promises';
 import { stringify } from 'smol-toml';
 import { findBeside, findProgram } from '#platform/system/exec.ts';
+import { currentRelease, ownRelease } from '#platform/system/release.ts';
+import { hostSubnets } from '#platform/net/host-subnets.ts';
+import { installPaths } from '#model/installation.ts';
+import { freeRange, networkPools } from '#plan/install/ranges.ts';
 import type { ClusterFacts } from '#api/protocol.ts';
 
 /** Parts of this machine that the configuration names. */
@@ -11,21 +15,31 @@ export interface FoundParts {
   caddy: string | undefined;
   /** Its command. */
   meshAgent: string[] | undefined;
+  /** Addresses for containers that this machine's networks do not use. */
+  networkPool?: string | undefined;
 }
 
 const dockerSocket = '/var/run/docker.sock';
 
 export async function findParts(): Promise<FoundParts> {
   const socket = await stat(dockerSocket).catch(() => undefined);
-  const meshAgent = await findBeside('photoncloud-mesh-agent');
-  // The program's first line starts the `node` from the PATH, which may differ from the one that runs this code.
-  const node = await findProgram('node');
-  const sameNode = node !== undefined && (await realpath(node)) === (await realpath(process.execPath));
   return {
     dockerSocket: socket?.isSocket() ? dockerSocket : undefined,
     caddy: await findProgram('caddy'),
-    meshAgent: meshAgent === undefined ? undefined : [...(sameNode ? [] : [process.execPath]), meshAgent],
+    meshAgent: await findMeshAgent(),
+    networkPool: freeRange(networkPools, await hostSubnets()),
   };
+}
+
+async function findMeshAgent(): Promise<string[] | undefined> {
+  const name = 'photoncloud-mesh-agent';
+  // This path stays valid through upgrades.
+  if ((await ownRelease()) && (await currentRelease())) return [`${installPaths.current}/${name}`];
+  const program = await findBeside(name);
+  // The program's first line starts the `node` from the PATH, which may differ from the one that runs this code.
+  const node = await findProgram('node');
+  const sameNode = node !== undefined && (await realpath(node)) === (await realpath(process.execPath));
+  return program === undefined ? undefined : [...(sameNode ? [] : [process.execPath]), program];
 }
 
 export interface FirstConfig {
@@ -39,6 +53,7 @@ export interface FirstConfig {
 export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, found: FoundParts): string {
   const { cluster_id, environment, endpoints, controllers } = cluster;
   const section = (name: string, comment: string, fields: object): string => `${comment}\n[${name}]\n${stringify(fields)}`;
+  const pool = (found.networkPool ?? networkPools[0]) === networkPools[0] ? {} : { network_pool: found.networkPool };
   const api = [...new Set([...apis, ...controllers])];
   return [
     `# Created by photoncloud-agent join. Edit it as needed: no program changes it.\n${stringify({ data_dir: dataDir })}`,
@@ -47,7 +62,7 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
     section('controller', '# Controllers that sign certificates.', { api }),
     found.dockerSocket === undefined
       ? section('docker', `# ${dockerSocket} was not found. The driver process works without Docker.`, { enabled: false })
-      : section('docker', `# ${found.dockerSocket} was found.`, { enabled: true }),
+      : section('docker', `# ${found.dockerSocket} was found.`, { enabled: true, ...pool }),
     found.meshAgent === undefined
       ? section(
           'mesh',

@@ -5,6 +5,7 @@ import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import { availableParallelism, hostname, totalmem } from 'node:os';
 import { readBootId, readMachineId } from '#platform/system/machine-id.ts';
+import { addressTowards, anywhere } from '#platform/net/host-subnets.ts';
 import type { MachineAddresses, MachineFacts } from '#agent/interfaces.ts';
 import { isLoopback } from '#model/address.ts';
 
@@ -16,23 +17,6 @@ export async function machineFacts(): Promise<MachineFacts> {
     cpuMillicores: availableParallelism() * 1000,
     memoryBytes: totalmem(),
   };
-}
-
-/** An address for documentation (RFC 5737). The route to it is the default route. */
-const anywhere = '192.0.2.1';
-
-/** This machine's own address on the route to another machine. */
-function addressTowards(address: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
-    const end = (found: string | undefined): void => {
-      socket.close();
-      resolve(found);
-    };
-    socket.on('error', () => end(undefined));
-    // Connecting a UDP socket sends nothing: the kernel only selects the route.
-    socket.connect(9, address, () => end(socket.address().address));
-  });
 }
 
 /** The address at which other machines reach this one. If the controller runs here too, the default route determines it. */

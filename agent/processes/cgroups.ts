@@ -1,7 +1,8 @@
 // Limits CPU and memory with cgroups, version 1 or 2, and puts a process below the cgroup by which the packet filter knows it.
-// Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped.
+// Guarantees: if requested limits can't be set, the process does not start. All processes of a group can be found and stopped. No process
+// stays in the cgroup of the agent's unit, if the agent may move it.
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
-import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/errors.ts';
@@ -58,11 +59,13 @@ export function spawnIn(
 
 /** The control groups that limit this agent's processes. */
 export class Cgroups {
+  readonly #root: string;
   readonly #layout: Layout | undefined;
   /** The hierarchy of version 2, which machines with controllers of version 1 have too. */
   readonly #unified: string;
 
   constructor(root = '/sys/fs/cgroup') {
+    this.#root = root;
     this.#layout = layoutOf(root);
     this.#unified = this.#layout?.version === 2 ? root : join(root, 'unified');
   }
@@ -70,7 +73,26 @@ export class Cgroups {
   /** Creates the group with its limits. Returns its `cgroup.procs` files, for `spawnIn`. */
   prepare(name: string, limits: Limits): string[] {
     const known = limits.cgroup === undefined ? [] : [this.#below(limits.cgroup, name)];
-    return [...new Set([...known, ...this.#limited(name, limits)])].map((group) => join(group, 'cgroup.procs'));
+    // The order matters: in each hierarchy, the last group that a process enters is its own.
+    return [...new Set([...this.#outsideUnit(), ...known, ...this.#limited(name, limits)])].map((group) => join(group, 'cgroup.procs'));
+  }
+
+  /** A shared group in each hierarchy in which the agent is part of a service of systemd: that service's limits and its end must not affect apps. */
+  #outsideUnit(): string[] {
+    return textOf('/proc/self/cgroup')
+      .split('\n')
+      .flatMap((line) => {
+        const controllers = /^\d+:(?:name=)?([^:]*):.*\/photoncloud-agent\.service$/.exec(line)?.[1];
+        if (controllers === undefined) return [];
+        const group = join(controllers === '' ? this.#unified : join(this.#root, controllers), parent, 'shared');
+        try {
+          mkdirSync(group, { recursive: true });
+          accessSync(join(group, 'cgroup.procs'), constants.W_OK);
+          return [group];
+        } catch {
+          return [];
+        }
+      });
   }
 
   /** Never creates `cgroup` itself: the packet filter would not know a new one. */

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# boot.sh DISK IMAGE NODE NAME: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads the
+# boot.sh DISK IMAGE NAME: the first process of a booted machine, in its new namespaces and cgroups. Prints a line, reads the
 # machine's address once its cable is connected, and becomes systemd.
 # Guarantees: all mounts are in the machine's own namespace. Settings of the kernel that it shares with the tests are read-only.
 set -euo pipefail
-disk=$1 image=$2 node=$3 name=$4
+disk=$1 image=$2 name=$3
 root=$disk/root
 
 echo waiting for the cable
@@ -22,7 +22,7 @@ cd "$root"
 
 if $is_new; then
   mkdir -p var/lib/{docker,containerd} etc/docker
-  touch usr/local/bin/node etc/.updated var/.updated
+  touch etc/.updated var/.updated
   echo "$name" >etc/hostname
   printf '127.0.0.1 localhost\n%s %s\n' "$address" "$name" >etc/hosts
   echo 'nameserver 127.0.0.1' >etc/resolv.conf
@@ -40,7 +40,6 @@ fi
 # Docker can't keep its layers on an overlay file system.
 mount --bind "$disk/docker" var/lib/docker
 mount --bind "$disk/containerd" var/lib/containerd
-mount --bind -o ro "$node" usr/local/bin/node
 
 mount -t tmpfs -o mode=755 tmpfs dev
 mkdir dev/{pts,shm}

@@ -37,7 +37,7 @@ test('a deployer has neither the rights of an operator nor those of root', async
 });
 
 test('the agent and the store run with the given settings', async () => {
-  assert.match(await cluster.first.must('pgrep -af bin/photoncloud-chainfire'), /--quota 128MiB/);
+  assert.match(await cluster.first.must('pgrep -af /photoncloud-chainfire'), /--quota 128MiB/);
   const refused = await cluster.admin.ctl(['logs', 'web']);
   assert.match(refused.stderr, /policy\.logs/);
   await cluster.configureAgent(cluster.first, { policy: { logs: true } });

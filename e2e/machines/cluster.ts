@@ -1,4 +1,4 @@
-// A cluster on booted machines, installed as docs/install.md says: `init` and the units of systemd are read from that page.
+// A cluster on booted machines, installed as docs/install.md says: from the package, with `photoncloud-ctl install` and `join`.
 // The first machine runs the embedded store and the controller, and is a node too, so most tests need only one. Its environment is prod.
 //
 //   before(async () => (cluster = await installCluster({ name: 'example', machines: [{ roles: 'ingress' }] })));
@@ -7,19 +7,18 @@
 //
 // cluster.real.test.ts is a whole example. machine.ts has the commands, files and faults of a machine, images.ts its images.
 // The cluster is `Stored`: `readRecord`, `revokeLease`, `instances` and `readyInstances` work on it, with the admin's certificate.
-// Unlike on that page, the leases of nodes are long, so that none expires on a busy machine: use `revokeLease`.
+// Tests also find the release's Node.js as `node`. Unlike on that page, the leases of nodes are long, so that none expires on a busy machine: use `revokeLease`.
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { posix } from 'node:path';
 import type { SuiteContext, TestContext } from 'node:test';
 import { parse, stringify } from 'smol-toml';
 import { longLeaseS, type Output, setTimings } from '#e2e/harness/cluster.ts';
-import { programDir } from '#e2e/harness/programs.ts';
-import { type Identity, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
+import { type Identity, readRecord, type Stored } from '#e2e/harness/records.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage } from './images.ts';
 import { bootMachines, type Machine, onAll, quote, type Site } from './machine.ts';
+import { installPackage } from './packages.ts';
 
 /** Tables of node-agent.toml, such as `{ policy: { logs: false } }`. Each setting replaces that of the file. */
 export type AgentSettings = Record<string, Record<string, unknown>>;
@@ -29,7 +28,7 @@ export interface MachineSetup {
   name?: string;
   /** False: the machine gets the programs, but does not join. */
   joins?: boolean;
-  /** As for `node token create`: `ingress`, `zone=a,disk=ssd`. */
+  /** As for `node token create`: `ingress`, `zone=a,disk=ssd`. The first machine can have no other role. */
   roles?: string;
   labels?: string;
   agent?: AgentSettings;
@@ -66,35 +65,25 @@ export interface InstalledCluster extends Stored, Site {
   readonly admin: Person;
   /** Creates a certificate as docs/store.md says, and an account without privileges. Both are named after the role. */
   addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;
-  /** Changes the agent's settings, and restarts it. Does not wait for the agent's first pass. */
+  /** Changes the agent's settings, and restarts it. */
   configureAgent(machine: Machine, settings: AgentSettings): Promise<void>;
   /** For `afterEach`: prints the journals if the test has failed. */
   explainFailure(test: TestContext | SuiteContext): Promise<void>;
 }
 
-const page = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
 const agentFile = '/etc/photoncloud/node-agent.toml';
 
-/** The first group of the pattern in the page, with the address of the real machine instead of the example's. */
-function fromPage(pattern: RegExp, first: Machine): string {
-  const text = pattern.exec(page)?.[1] ?? assert.fail(`docs/install.md has nothing that matches ${pattern}`);
-  return text.replaceAll('10.0.0.1:', `${first.ip}:`);
-}
-
-/** Saves the page's unit for a program on `machine`, and enables it. `flags` are added to its command. */
-export async function enableUnit(machine: Machine, first: Machine, program: string, flags = ''): Promise<void> {
-  const name = `photoncloud-${program}`;
-  const unit = fromPage(new RegExp(`^\`${name}\\.service\`:\\s+\`\`\`ini\\n(.*?)\`\`\``, 'ms'), first);
-  const input = unit.replace(/^ExecStart=.*/m, (line) => `${line} ${flags}`.trim());
-  await machine.must(`cat >/etc/systemd/system/${name}.service; systemctl enable --now ${name}`, { input });
-}
-
-/** Installs the built programs and `busyboxImage` on a new machine. */
+/** Installs the package, `node` and `busyboxImage` on a new machine. */
 export async function installPrograms(machine: Machine): Promise<void> {
-  // Files that end in `.new` belong to a running build.
-  for (const name of readdirSync(programDir).filter((one) => one.startsWith('photoncloud-') && !one.endsWith('.new')))
-    await machine.write(`/usr/local/bin/${name}`, readFileSync(join(programDir, name)), 0o755);
+  await installPackage(machine);
+  await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
   await addBusyboxImage(machine);
+}
+
+/** Starts the agent of a machine that has joined with `--no-start`. */
+export async function startAgent(machine: Machine): Promise<void> {
+  await machine.must(`cp /opt/photoncloud/current/units/photoncloud-agent.service /etc/systemd/system
+    systemctl enable --now photoncloud-agent`);
 }
 
 /** Boots the machines, installs the cluster, and waits until all nodes are active. Every machine has `busyboxImage`. */
@@ -105,13 +94,16 @@ export async function installCluster({ name, machines: setups = [{}], storeFlags
   const first = machine(1);
   try {
     await onAll(site.machines, installPrograms);
-    await first.must(fromPage(/^\$ (photoncloud-ctl [^\n]* init [^\n]*\\\n\s+--store-dir [^\n]*)/m, first));
-    await enableUnit(first, first, 'chainfire', storeFlags);
-    await enableUnit(first, first, 'controller');
+    const [own, ...others] = setups;
+    // `install` keeps these settings.
+    if (storeFlags !== undefined)
+      await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
+    await first.must(`photoncloud-ctl install --cluster prod ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
-    await waitFor('a controller to lead', async () => (await readStore(admin, 'controller/leader')).records.size > 0);
     await setTimings(admin.ctl, { lease_s: longLeaseS });
-    await onAll(setups, async (setup, at) => setup.joins === false || joinNode(machine(at + 1), setup, { first, admin }));
+    if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
+    if (own.agent) await configureAgent(first, own.agent);
+    await onAll(others, async (setup, at) => setup.joins === false || joinNode(machine(at + 2), setup, admin));
     const { clusterId, endpoints, identity } = admin;
     return {
       ...site,
@@ -122,10 +114,7 @@ export async function installCluster({ name, machines: setups = [{}], storeFlags
       machine,
       admin,
       addPerson: (role) => addPerson(first, role),
-      configureAgent: async (node, settings) => {
-        await changeSettings(node, settings);
-        await node.must('systemctl restart photoncloud-agent');
-      },
+      configureAgent,
       explainFailure: async (test) => {
         if ('passed' in test && !test.passed) process.stderr.write(`${test.name} failed\n${await site.journals()}\n`);
       },
@@ -147,13 +136,17 @@ export async function joinCommand(admin: Person, ...flags: string[]): Promise<st
   });
 }
 
-async function joinNode(machine: Machine, setup: MachineSetup, { first, admin }: { first: Machine; admin: Person }): Promise<void> {
+async function joinNode(machine: Machine, setup: MachineSetup, admin: Person): Promise<void> {
   const flags = (['roles', 'labels'] as const).flatMap((flag) => (setup[flag] === undefined ? [] : [`--${flag}=${setup[flag]}`]));
-  // The page stops the agent that `join` has started.
   await machine.must(`${await joinCommand(admin, ...flags)} --no-start`);
   if (setup.agent) await changeSettings(machine, setup.agent);
-  await enableUnit(machine, first, 'agent');
+  await startAgent(machine);
   await waitFor(`${machine.name} to be active`, async () => (await readRecord(admin, `nodes/${machine.name}`))?.['state'] === 'active');
+}
+
+async function configureAgent(machine: Machine, settings: AgentSettings): Promise<void> {
+  await changeSettings(machine, settings);
+  await machine.must('systemctl restart photoncloud-agent');
 }
 
 async function changeSettings(machine: Machine, settings: AgentSettings): Promise<void> {

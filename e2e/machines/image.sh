@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the path of the root file system that booted machines share, and builds it first if it is missing. Needs root.
-# Guarantees: a directory with this name is complete. A change of the recipe gives another name.
+# Guarantees: a directory with this name is complete. A change of this file gives another name.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
 
@@ -8,7 +8,7 @@ packages=systemd,systemd-sysv,dbus,docker.io,nftables,iptables,iproute2,openssh-
 recipe=(--variant=minbase "--include=$packages" bookworm)
 
 cache=/var/cache/photoncloud-machines
-image=$cache/$(sha256sum <<<"${recipe[*]}" | cut -c1-16)
+image=$cache/$(sha256sum <"$0" | cut -c1-16)
 
 fail() {
   echo "could not build the root file system of booted machines: $1. Run \`make setup\` as root on Debian, with access to its mirror" >&2
@@ -26,7 +26,8 @@ build() {
     tail -n 5 "$cache/log" >&2
     fail 'debootstrap failed'
   fi
-  rm -f "$cache"/partial/var/cache/apt/archives/*.deb "$cache"/partial/etc/ssh/ssh_host_* "$cache"/partial/var/lib/dbus/machine-id
+  # The downloaded packages stay: a machine without a network can remove one, and install it again with apt.
+  rm -f "$cache"/partial/etc/ssh/ssh_host_* "$cache"/partial/var/lib/dbus/machine-id
   sync -f "$cache/partial"
   mv "$cache/partial" "$image"
 }

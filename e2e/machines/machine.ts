@@ -5,13 +5,13 @@
 //   const { code, stdout } = await site.machines[0].run('id', { user: 'daemon' });
 //   await site.stop();
 //
-// Guarantees: each machine has its own host name, machine id and SSH host key, and Node.js in /usr/local/bin. It reaches only the other
+// Guarantees: each machine has its own host name, machine id and SSH host key, and no Node.js. It reaches only the other
 // machines and the test process, at `net.gateway`. Its processes, mounts, cgroups and disk end with `stop`, or with the test process.
 // Limits: all machines share the kernel, the clock and the page cache of the tests. So a power cut loses no written data, and settings of
 // the kernel are read-only, except those of the network.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -206,7 +206,7 @@ export class Machine {
     mkdirSync(this.#disk, { recursive: true, mode: 0o700 });
     const cgroups = createCgroups(basename(dir)).join('\n');
     const unshare = ['unshare', '--pid', '--mount', '--net', '--uts', '--ipc', '--cgroup', '--fork', '--kill-child'];
-    const first = [script('boot'), this.#disk, image, realpathSync(process.execPath), this.name];
+    const first = [script('boot'), this.#disk, image, this.name];
     const child = spawn(script('enter'), [cgroups, ...unshare, ...first], { env: { ...process.env, PATH: path }, detached: true });
     const screen = follow(child);
     const failure = screen.ended.then(() => new Error(`${this.name} did not boot:\n${screen.output()}`));

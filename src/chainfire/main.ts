@@ -4,6 +4,8 @@ import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/main.ts';
 import { serveHealth } from '#platform/net/health-server.ts';
+import { createWatchdog } from '#platform/system/systemd.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { exposure } from '#plan/store/store-tls.ts';
 import { type ChainfireServer, startServer } from './server.ts';
 import { readSettings } from './settings.ts';
@@ -17,8 +19,9 @@ await runMain({
     const log = createLog({ name: 'chainfire', ...settings.log });
     // Other users must not read the files that this process writes.
     process.umask(0o077);
+    const watchdog = createWatchdog(systemClock, log);
     const lost = Promise.withResolvers<never>();
-    const server = await startServer({ ...options, log, onLost: lost.reject });
+    const server = await startServer({ ...options, log, onLost: lost.reject, watchdog });
     continueAfterExceptions(log);
     const health =
       healthListen === undefined
@@ -32,6 +35,7 @@ await runMain({
           });
     if (exposed !== undefined) log.warn({ url: exposed }, exposure);
     log.info({ url: server.url, revision: server.store.revision }, 'serving');
+    watchdog();
     await Promise.race([lost.promise, new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))]);
     await server.close();
     await health?.close();

@@ -35,6 +35,8 @@ export interface StoreOptions {
   onNotice(message: string): void;
   /** The state in memory may be wrong, for example because another process has taken over the data: the program must end. */
   onLost(reason: unknown): void;
+  /** Called each minute, after a write has passed the queue of all writes. */
+  watchdog?: () => void;
 }
 
 const leaseLookMs = 500;
@@ -108,7 +110,7 @@ export class Store {
     while (this.#reserve.use(() => data.root.transactionSync(() => this.keyspace.undoSome())));
     this.#keepReserve();
     this.#every(leaseLookMs, () => this.#endLeases());
-    this.#every(noteLeasesMs, () => this.writes.run(() => this.leases.noteAll()));
+    this.#every(noteLeasesMs, () => this.writes.run(() => this.leases.noteAll()).finally(options.watchdog));
     this.#every(compactLookMs, () => this.#compactAutomatically());
     if (this.keyspace.compacted > 0) void this.#clean();
   }

@@ -12,8 +12,8 @@ export type OutputFormat = 'table' | 'wide' | 'json' | 'yaml';
 export interface Terminal {
   out: (text: string) => void;
   err: (text: string) => void;
-  /** Prints a question and returns the typed line; absent if no person can answer. */
-  ask?: (question: string) => Promise<string>;
+  /** Prints a question and returns the typed line; absent if no person can answer. A secret is not shown. */
+  ask?: (question: string, isSecret?: boolean) => Promise<string>;
   /** Stdout is a terminal on which progress can be drawn in place. */
   interactive: boolean;
   colour: boolean;

@@ -12,20 +12,27 @@ import type { Terminal } from './context.ts';
 import { runCommand } from './program.ts';
 
 /** The answer is empty if the input ends first. */
-async function ask(question: string, signal: AbortSignal): Promise<string> {
+async function ask(question: string, isSecret: boolean, signal: AbortSignal): Promise<string> {
+  if (isSecret) setTerminal('-echo');
   process.stderr.write(question);
   const lines = createInterface({ input: process.stdin, signal });
   const { value = '' } = (await lines[Symbol.asyncIterator]().next()) as { value?: string };
   lines.close();
+  if (isSecret) {
+    setTerminal('echo');
+    process.stderr.write('\n');
+  }
   return value;
 }
+
+const setTerminal = (setting: string): unknown => spawnSync('stty', [setting], { stdio: ['inherit', 'ignore', 'ignore'] });
 
 function terminal(signal: AbortSignal): Terminal {
   const interactive = process.stdout.isTTY && process.env['TERM'] !== 'dumb';
   return {
     out: (line) => void process.stdout.write(line),
     err: (line) => void process.stderr.write(line),
-    ...(isatty(0) && isatty(2) && { ask: (question) => ask(question, signal) }),
+    ...(isatty(0) && isatty(2) && { ask: (question, isSecret = false) => ask(question, isSecret, signal) }),
     interactive,
     colour: interactive && !process.env['NO_COLOR'],
     columns: process.stdout.columns || 80,
@@ -43,7 +50,7 @@ const streams = {
   setRaw: (isRaw: boolean): void => {
     process.stdin.setRawMode(isRaw);
     // Node.js still changes line feeds, with which full-screen programs move the cursor.
-    if (isRaw) spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
+    if (isRaw) setTerminal('-opost');
   },
 };
 

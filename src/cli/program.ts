@@ -33,6 +33,7 @@ import { addGetCommand } from './commands/get.ts';
 import { addGrantCommands } from './commands/grant.ts';
 import { addImageCommands } from './commands/image.ts';
 import { addInitCommand } from './commands/init.ts';
+import { addInstallCommands } from './commands/install/command.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
 import { addJobCommands } from './commands/job.ts';
@@ -207,7 +208,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addGrantCommands(program, action);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
-  addNodeCommands(program, action, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addAuditCommands(program, action);
   addLogsCommand(program, action);
   addPortForwardCommand(program, action);
@@ -236,7 +237,13 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
     parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   addDevCommand(program, host, ran);
+  addInstallCommands(program, { ...host, ran, execute: (other) => execute({ ...host, ...other }, open) });
   return program;
+}
+
+/** The commands and their help, for man pages. None of them can run. */
+export function describeProgram(): Command {
+  return build({ env: {}, terminal: { out: () => undefined, err: () => undefined } } as unknown as Host, openContext, () => undefined);
 }
 
 /** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */

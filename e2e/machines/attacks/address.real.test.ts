@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { key, readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { enableUnit, type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand, startAgent } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, quote } from '#e2e/machines/machine.ts';
 import { call, instances, policyOf, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
@@ -116,7 +116,7 @@ test('a machine cannot join at loopback, and gets no instance at the address of 
   assert.match((await machine.run(`${join} ::ffff:127.0.0.1`)).stderr, /cannot reach this one at 127\.0\.0\.1/);
   // If the agent can bind any address, it has no objection itself.
   await machine.must(`${join} ${gateway}; echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind`);
-  await enableUnit(machine, cluster.first, 'agent');
+  await startAgent(machine);
   assert.equal(await refusalOf('node-3', gateway), 'not_there');
   await cluster.admin.tryApply([serviceOf('late', { placement: { constraints: ['zone==c'] } }, { image: busyboxImage })]);
   await waitFor('the status', () => readRecord(cluster, 'status/services/late'));

@@ -1,6 +1,7 @@
-// The IPv4 subnets and addresses of this machine.
+// The subnets and addresses of this machine.
 import { createSocket } from 'node:dgram';
 import { readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
 
@@ -35,5 +36,22 @@ export function isOwnAddress(address: string): Promise<boolean> {
     const done = (isOwn: boolean): void => void socket.close(() => resolve(isOwn));
     socket.once('error', () => done(false));
     socket.connect(9, address, (failed?: Error) => done(!failed && socket.address().address === address));
+  });
+}
+
+/** An address for documentation (RFC 5737). The route to it is the default route. */
+export const anywhere = '192.0.2.1';
+
+/** This machine's own address on the route to another machine. */
+export function addressTowards(address: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
+    const end = (found: string | undefined): void => {
+      socket.close();
+      resolve(found);
+    };
+    socket.on('error', () => end(undefined));
+    // Connecting a UDP socket sends nothing: the kernel only selects the route.
+    socket.connect(9, address, () => end(socket.address().address));
   });
 }

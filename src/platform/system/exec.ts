@@ -3,6 +3,7 @@ import { execFile, spawn } from 'node:child_process';
 import { constants } from 'node:fs';
 import { access, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { PhotonError } from '#model/errors.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 
@@ -35,6 +36,11 @@ const toolMs = 15_000;
 /** Not in the PATH of every service and user. */
 const systemDirectories = '/usr/sbin:/sbin';
 
+/** Whether this machine has a tool. */
+export async function hasTool(name: string): Promise<boolean> {
+  return (await findProgram(name, toolEnvironment()['PATH']?.split(delimiter))) !== undefined;
+}
+
 const toolEnvironment = (): NodeJS.ProcessEnv => ({
   ...process.env,
   PATH: `${process.env['PATH'] ?? ''}:${systemDirectories}`,
@@ -52,6 +58,34 @@ export function runTool(name: string, args: readonly string[], input = ''): Prom
     });
     child.stdin?.once('error', () => undefined);
     child.stdin?.end(input);
+  });
+}
+
+export interface ProgramOptions {
+  input?: string | Buffer | Readable;
+  /** Added to the environment. */
+  env?: Record<string, string>;
+  /** Ends the program. */
+  signal?: AbortSignal;
+  /** Of each stream; 64 MiB by default. */
+  largestOutput?: number;
+}
+
+/** Runs a program to its end, without a time limit, and returns its output. Throws `process_failed` with the end of its error output. */
+export function runProgram(name: string, args: readonly string[], options: ProgramOptions = {}): Promise<string> {
+  const { input = '', env, signal, largestOutput = 64 * 1024 * 1024 } = options;
+  const source = input instanceof Readable ? input : Readable.from([input]);
+  return new Promise((resolve, reject) => {
+    const settings = { env: { ...toolEnvironment(), ...env }, maxBuffer: largestOutput, ...(signal && { signal }) };
+    const child = execFile(name, args, settings, (thrown, out, error) => {
+      source.destroy();
+      if (!thrown) return resolve(out);
+      if (signal?.aborted) return reject(new PhotonError('aborted', 'interrupted'));
+      const said = (error.trim() || out.trim()).split('\n').slice(-5).join('; ').slice(-2000);
+      const why = thrown.code === 'ENOENT' ? `${name} is not installed` : said || `${name} ended with ${thrown.signal ?? thrown.code}`;
+      reject(new PhotonError('process_failed', why));
+    });
+    if (child.stdin) source.once('error', () => child.kill()).pipe(child.stdin.on('error', () => undefined));
   });
 }
 

@@ -55,7 +55,8 @@ async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> 
   return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
 }
 
-async function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {
+/** Reads a path of Docker's API. Throws `engine_unreachable`. */
+export async function ask(socketPath: string, path: string): Promise<Record<string, unknown>> {
   try {
     const { status, text } = await exchange({ socketPath, path }, { timeoutMs: answerMs, largestAnswer: 4_000_000 });
     // Such as from a proxy of the socket, which may refuse a part of the API.

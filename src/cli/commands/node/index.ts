@@ -9,12 +9,13 @@ import type { Wait } from '#ops/wait/rows.ts';
 import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
+import type { Environment } from '#cli/options.ts';
 import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
-export function addNodeCommands(program: Command, action: Action, join: () => Promise<void>): void {
+export function addNodeCommands(program: Command, action: Action, env: Environment, join: () => Promise<void>): void {
   const parent = program.command('node').description('add, drain and remove machines');
   parent
     .command('list')
@@ -25,7 +26,7 @@ export function addNodeCommands(program: Command, action: Action, join: () => Pr
         pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
       ),
     );
-  addJoinCommands(parent, action, join);
+  addJoinCommands(parent, action, env, join);
   const command = (name: string, description: string) =>
     parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
   command('label', 'set labels of a node with NAME=VALUE, and remove them with NAME-')

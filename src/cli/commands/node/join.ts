@@ -1,4 +1,4 @@
-// node token …, node approve|reject, node list --pending: the commands that let machines join.
+// node add, node token …, node approve|reject, node list --pending: the commands that let machines join.
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { age } from '#model/duration.ts';
@@ -6,9 +6,10 @@ import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Labels } from '#model/generated.ts';
 import { createToken, revokeToken, type TokenOptions } from '#ops/nodes/tokens.ts';
 import { approveMachine, listPendingMachines, rejectMachine } from '#ops/nodes/waiting-machines.ts';
-import { type Action, durationFlag, positiveNumber } from '#cli/command.ts';
+import { type Action, collect, durationFlag, positiveNumber } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
+import type { Environment } from '#cli/options.ts';
 import { printChange, printResult, printWarnings } from '#cli/output/result.ts';
 import { printDocuments } from '#cli/output/view.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
@@ -37,8 +38,12 @@ function newNodeOptions<A extends unknown[]>(command: Command<A>) {
     .option('--replace', 'replace a node that joined before and is not running', false);
 }
 
-/** Adds `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
-export function addJoinCommands(node: Command, action: Action, join: () => Promise<void>): void {
+/** Adds `add`, `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
+export function addJoinCommands(node: Command, action: Action, env: Environment, join: () => Promise<void>): void {
+  newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
+    .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
+    .option('-y, --yes', 'install missing packages without asking', false)
+    .action(action(async (context, hosts, options) => (await import('./add.ts')).addNodes(context, hosts, { ...options, env })));
   const token = node.command('token').description('manage join tokens');
   newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))

@@ -14,7 +14,7 @@ type Named = Partial<Record<keyof ClusterSection, string | string[] | undefined>
 export interface Credentials {
   clusterId: string;
   endpoints: readonly string[];
-  issued: Issued;
+  issued: Omit<Issued, 'notAfter'>;
   /** The CA of the store, if it is not the cluster's CA. */
   caFile: string | undefined;
 }

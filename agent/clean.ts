@@ -1,0 +1,59 @@
+// photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
+// Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
+import { defaultServiceRange } from '#model/service-range.ts';
+import { hostsAfter } from '#plan/node/packet-filter/hosts-file.ts';
+import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { pullTableOf } from '#plan/node/packet-filter/pulls.ts';
+import type { Engine } from '#platform/ports.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { listTable, removeTable } from '#platform/system/packet-filter.ts';
+import { createStateFiles } from '#platform/system/state-files.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { type AgentConfig, pathsOf } from './config.ts';
+import { enginesOf, listEngines } from './drivers/engines.ts';
+import { openDrivers } from './drivers/index.ts';
+import { createPacketFilter } from './packet-filter/nft.ts';
+import { LogFiles } from './processes/log-file.ts';
+import { createProcessStarter } from './processes/supervisor.ts';
+
+/** Time for a database to save its data. */
+const appStopS = 60;
+const ownStopS = 2;
+
+/** `volumes`: also deletes the volumes that this node has created, with their data. */
+export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }): Promise<void> {
+  const [clock, log] = [systemClock, silentLog];
+  const files = createStateFiles(diskFiles, log, () => clock.now());
+  const logFiles = new LogFiles(pathsOf(config.data_dir).processes, clock);
+  const starter = createProcessStarter({ dataDir: config.data_dir, clock, files, logs: logFiles });
+  await starter.endForgotten();
+  for (const engine of listEngines(enginesOf(openDrivers({ config, clock, log, files, starter, logFiles })))) await empty(engine, volumes);
+  // The sidecar and Caddy.
+  for (const { spec } of await starter.list()) {
+    await starter.stop(spec.name, 'SIGTERM', ownStopS);
+    await starter.remove(spec.name);
+  }
+  if (config.mesh.enabled && config.mesh.packet_filter) await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
+}
+
+async function empty(engine: Engine, withVolumes: boolean): Promise<void> {
+  const units = await engine.list();
+  await Promise.all(units.map(({ id }) => engine.stop(id, undefined, appStopS)));
+  for (const { id } of units) await engine.remove(id);
+  for (const { name } of (await engine.networks?.list()) ?? []) await engine.networks?.remove(name);
+  if (withVolumes) for (const { name } of (await engine.volumes?.list(new Set())) ?? []) await engine.volumes?.remove(name);
+}
+
+async function removeRules(table: string): Promise<void> {
+  const filter = createPacketFilter(table);
+  const hosts = await filter.readHosts();
+  if (hostsAfter(hosts, table, []) !== hosts) await filter.writeHosts(hostsAfter(hosts, table, []));
+  await removeTable(pullTableOf(table));
+  if ((await listTable(table)) === undefined) return;
+  // The store may be unreachable, so the range of services is that local route which the rules name.
+  const rules = (await runTool('nft', ['list', 'table', 'inet', table])).out;
+  const routes = (await runTool('ip', ['-4', 'route', 'show', 'table', 'local', 'type', 'local', 'proto', 'boot'])).out;
+  await filter.remove(routes.match(/[\d.]+\/\d+/g)?.find((range) => rules.includes(range)) ?? defaultServiceRange);
+}

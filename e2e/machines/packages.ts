@@ -1,0 +1,69 @@
+// Packages of the built programs for booted machines. They are not compressed, which saves seconds on each machine.
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { programDir } from '#e2e/harness/programs.ts';
+import { formatVersion } from '#model/format.ts';
+import { packDeb } from '#package/formats.ts';
+import { buildRelease } from '#package/release.ts';
+import { version as ownVersion } from '#platform/version.ts';
+import type { Machine } from './machine.ts';
+
+const root = join(import.meta.dirname, '../..');
+const cache = join(root, '.work/packages');
+
+/** Returns a .deb of the programs in a directory, as `buildPrograms` writes it. */
+export async function buildDeb(programs: string, outDir: string, { version = ownVersion, format = formatVersion } = {}): Promise<string> {
+  const dir = join(outDir, `release-${version}`);
+  const release = await buildRelease(programs, dir, { version, format, arch: process.arch === 'arm64' ? 'arm64' : 'amd64' });
+  const file = await packDeb(release, outDir, 'none');
+  await rm(dir, { recursive: true });
+  return file;
+}
+
+let built: Promise<string> | undefined;
+
+/** The .deb of this checkout. Test files share it, until the programs or the packaging change. */
+export function ownDeb(): Promise<string> {
+  return (built ??= findOrBuild());
+}
+
+async function findOrBuild(): Promise<string> {
+  const digest = createHash('sha256');
+  for (const dir of [programDir, join(root, 'src/package'), join(root, 'src/package/units')])
+    for (const name of readdirSync(dir).filter((one) => /^photoncloud-[a-z-]+$|\.(ts|service|conf)$/.test(one)))
+      digest.update(readFileSync(join(dir, name)));
+  const file = join(cache, `${digest.digest('hex').slice(0, 16)}.deb`);
+  if (existsSync(file)) return file;
+  await mkdir(cache, { recursive: true });
+  for (const name of readdirSync(cache)) if (name.endsWith('.deb') && !file.endsWith(name)) await rm(join(cache, name), { force: true });
+  const work = await mkdtemp(join(cache, 'build-'));
+  await rename(await buildDeb(programDir, work), file);
+  await rm(work, { recursive: true });
+  return file;
+}
+
+/** Copies a file of the tests to a machine. */
+export async function copyTo(machine: Machine, file: string, path: string): Promise<void> {
+  await machine.must(`cat >${path}`, { input: createReadStream(file) });
+}
+
+/** Installs a package with dpkg; by default that of this checkout. */
+export async function installPackage(machine: Machine, file?: string): Promise<void> {
+  await copyTo(machine, file ?? (await ownDeb()), '/tmp/photoncloud.deb');
+  await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
+}
+
+/** Lets a user of one machine log in on others as `as`, with a key, and without a question about their host keys. */
+export async function trustSsh(from: Machine, to: readonly Machine[], { user = 'root', as = 'root' } = {}): Promise<void> {
+  const key = await from.must(
+    "[ -e ~/.ssh/id_ed25519 ] || ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub",
+    { user },
+  );
+  for (const machine of to) {
+    await machine.must('mkdir -p -m 700 ~/.ssh; cat >>~/.ssh/authorized_keys', { user: as, input: key });
+    const input = `${machine.ip} ${await machine.read('/etc/ssh/ssh_host_ed25519_key.pub')}`;
+    await from.must('cat >>~/.ssh/known_hosts', { user, input });
+  }
+}

@@ -1,0 +1,66 @@
+// Gives the user behind `sudo` a certificate and a configuration.
+// Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a link.
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { installPaths } from '#model/installation.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { saveCredentials } from '#cli/commands/store/client-config.ts';
+import type { Environment } from '#cli/options.ts';
+import { runAsAdmin } from './admin.ts';
+import type { InstallHost } from './command.ts';
+import { outputOf } from './facts.ts';
+
+export interface SudoUser {
+  name: string;
+  uid: number;
+  gid: number;
+  /** Of its configuration. */
+  dir: string;
+}
+
+/** Undefined if root itself runs the command. */
+export async function findSudoUser({ SUDO_USER: name }: Environment): Promise<SudoUser | undefined> {
+  if (name === undefined) return undefined;
+  const [, , uid = '0', gid, , home = ''] = ((await outputOf('getent', 'passwd', '--', name)) ?? '').split(':');
+  return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
+}
+
+/** No other work may run meanwhile: the ids belong to the whole process. */
+async function asUser<T>({ gid, uid }: SudoUser, act: () => Promise<T>): Promise<T> {
+  const groups = process.getgroups?.() ?? [];
+  process.setgroups?.([]);
+  process.setegid?.(gid);
+  process.seteuid?.(uid);
+  try {
+    return await act();
+  } finally {
+    process.seteuid?.(0);
+    process.setegid?.(0);
+    process.setgroups?.(groups);
+  }
+}
+
+/** Whether the user has a certificate from the CA of this machine's cluster. */
+export async function hasAccess(user: SudoUser, clusterId: string): Promise<boolean> {
+  const roots = await diskFiles.read(join(installPaths.settings, `${clusterId}-ca.crt`));
+  const read = (name: string): Promise<string | undefined> =>
+    asUser(user, () => diskFiles.read(join(user.dir, name)).catch(() => undefined));
+  return roots !== undefined && (await read(`${clusterId}-ca.crt`)) === roots && (await read('config.toml')) !== undefined;
+}
+
+/** Returns the user's configuration file: beside config.toml if that names another cluster. */
+export async function giveAccess(host: InstallHost, user: SudoUser, cluster: { clusterId: string; endpoints: string[] }): Promise<string> {
+  const name = user.name
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]+/g, '-')
+    .replaceAll(/^-|-$/g, '');
+  const out = await mkdtemp('/run/photoncloud-access-');
+  try {
+    await runAsAdmin(host, ['store', 'credentials', '--name', name, '--out', out]);
+    const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
+    const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
+    return await asUser(user, () => saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }));
+  } finally {
+    await rm(out, { recursive: true, force: true });
+  }
+}

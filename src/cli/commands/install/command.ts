@@ -1,0 +1,46 @@
+// Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
+import { type Command, Option } from '@commander-js/extra-typings';
+import type { Terminal } from '#cli/context.ts';
+import type { Environment, GlobalFlags } from '#cli/options.ts';
+
+/** What these commands get from the program. */
+export interface InstallHost {
+  env: Environment;
+  terminal: Terminal;
+  signal: AbortSignal;
+  /** Gets the exit code. */
+  ran: (code: number) => void;
+  /** Runs another command line in this process. */
+  execute: (other: { args: readonly string[]; env: Environment; terminal: Terminal }) => Promise<number>;
+}
+
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
+  const { ran } = host;
+  program
+    .command('install')
+    .description('make this machine a cluster under systemd, or repair its installation')
+    .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
+    .option('--no-ingress', 'serve no routes on this machine')
+    .addOption(
+      new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),
+    )
+    .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
+    .option('--dry-run', 'check the machine and show the changes, write nothing', false)
+    .action(async (options) => ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster })));
+  program
+    .command('uninstall')
+    .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
+    .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
+    .option('-y, --yes', 'do not ask', false)
+    .action(async (options) => ran(await (await import('./uninstall.ts')).uninstall(host, options)));
+  const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
+  machine
+    .command('activate')
+    .description("make this program's release the current one")
+    .action(async () => ran(await (await import('./activate.ts')).activate(host)));
+  machine
+    .command('prepare')
+    .description('check and prepare this machine before it joins')
+    .option('--ingress', 'it will serve routes', false)
+    .action(async ({ ingress }) => ran(await (await import('./machine.ts')).prepare(host, ingress)));
+}

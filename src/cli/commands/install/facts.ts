@@ -1,0 +1,98 @@
+// Reads the facts about this machine that an installation depends on. Changes nothing.
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
+import { release } from 'node:os';
+import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
+import { daemonJson } from '#plan/install/machine.ts';
+import { hostSubnets } from '#platform/net/host-subnets.ts';
+import { hasTool, runProgram } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
+import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts';
+import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
+import { ask as askEngine } from '#cli/commands/doctor/machine.ts';
+
+/** The output of a tool; undefined if it is missing or fails. */
+export const outputOf = (name: string, ...args: string[]): Promise<string | undefined> =>
+  runProgram(name, args, { signal: AbortSignal.timeout(30_000) }).catch(() => undefined);
+
+async function select<T>(items: readonly T[], isSelected: (item: T) => Promise<boolean>): Promise<T[]> {
+  const answers = await Promise.all(items.map(isSelected));
+  return items.filter((_, at) => answers[at]);
+}
+
+/** The programs that systemd starts at each boot, in the order of their start. */
+export async function enabledPrograms(): Promise<UnitProgram[]> {
+  return hasSystemd() ? select(unitProgramNames, async (program) => (await readUnitState(program)).isEnabled) : [];
+}
+
+export async function readMachine(): Promise<MachineFacts> {
+  const hasRelease = (await currentRelease()) !== undefined;
+  const { bavail, bsize } = await statfs('/var/lib');
+  const [docker, caddyUnit, firewall, clock] = await Promise.all([
+    readDocker(),
+    readCaddyUnit(),
+    readFirewall(),
+    outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
+  ]);
+  return {
+    kernel: release(),
+    missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
+    ...(docker && { docker }),
+    ...(caddyUnit && { caddyUnit }),
+    ...(firewall && { firewall }),
+    listeners: await Promise.all(boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : []))),
+    networks: await hostSubnets(),
+    freeBytes: bavail * bsize,
+    isClockSynchronized: clock === undefined ? undefined : clock.trim() === 'yes',
+    configured: unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings)),
+    running: hasRelease ? await select(unitProgramNames, isRunning) : [],
+    hasRelease,
+  };
+}
+
+async function isRunning(program: UnitProgram): Promise<boolean> {
+  const { isActive, isEnabled } = await readUnitState(program);
+  return isActive && isEnabled && (await diskFiles.read(unitFileOf(program))) === (await unitIn(installPaths.current, program));
+}
+
+async function ownerOf(port: number, inode: string): Promise<{ port: number; owner: string }> {
+  const found = processWithSocket(inode);
+  const cgroups = found && (await diskFiles.read(`/proc/${found.pid}/cgroup`));
+  return { port, owner: /system\.slice\/([^/\n]+\.service)$/m.exec(cgroups ?? '')?.[1] ?? found?.title ?? 'another process' };
+}
+
+async function readDocker(): Promise<DockerFacts | undefined> {
+  if (!(await hasTool('dockerd'))) return undefined;
+  const settings = await diskFiles.read(daemonJson);
+  const { isActive } = await readUnitState('docker');
+  // A question to the socket would start dockerd.
+  const answer = isActive ? await askDocker() : undefined;
+  return { ...(settings !== undefined && { settings }), ...(answer && { info: answer }) };
+}
+
+/** Undefined if dockerd does not answer. */
+export async function askDocker(): Promise<DockerFacts['info']> {
+  const info = await askEngine('/var/run/docker.sock', '/info').catch(() => undefined);
+  const swarm = info?.['Swarm'] as { LocalNodeState?: string } | undefined;
+  return info && { liveRestore: info['LiveRestoreEnabled'] === true, isInSwarm: swarm?.LocalNodeState === 'active' };
+}
+
+async function readCaddyUnit(): Promise<MachineFacts['caddyUnit']> {
+  const { isActive, isEnabled } = await readUnitState('caddy');
+  if (!isActive && !isEnabled) return undefined;
+  const file = '/etc/caddy/Caddyfile';
+  const digest = createHash('md5').update((await diskFiles.read(file)) ?? '');
+  const packaged = await outputOf('dpkg-query', '--show', '--showformat=${Conffiles}', 'caddy');
+  return { isUnused: packaged?.includes(`${file} ${digest.digest('hex')}`) === true };
+}
+
+export async function readFirewall(): Promise<MachineFacts['firewall']> {
+  if ((await outputOf('ufw', 'status'))?.includes('Status: active'))
+    return { name: 'ufw', rules: (await outputOf('ufw', 'show', 'added')) ?? '' };
+  if ((await outputOf('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
+  if ((await readUnitState('firewalld')).isActive) return { name: 'firewalld' };
+  return /hook input [^\n]*policy drop/.test((await outputOf('nft', 'list', 'chains')) ?? '') ? { name: 'nftables' } : undefined;
+}

@@ -1,0 +1,93 @@
+// Prepares this machine for a node: the part of an installation that all machines share.
+import { realpath, stat } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { Trouble } from '#plan/doctor/finding.ts';
+import { daemonJson, describeMachineChange, type MachineChange, planMachine, ufwComment } from '#plan/install/machine.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { linkRelease, ownRelease, type Release } from '#platform/system/release.ts';
+import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
+import type { Terminal } from '#cli/context.ts';
+import { paint, visible } from '#cli/output/table.ts';
+import type { InstallHost } from './command.ts';
+import { askDocker, readMachine } from './facts.ts';
+
+const byHand = 'docs/install.md#install-by-hand';
+
+/** Throws `unsupported` unless this process is root. */
+export function requireRoot(): void {
+  if (process.getuid?.() !== 0) throw new PhotonError('unsupported', 'this command needs root', { next: 'Run it with sudo' });
+}
+
+/** The release of this program. Throws `unsupported` without one. */
+export async function requireRelease(): Promise<Release> {
+  const release = await ownRelease();
+  if (release) return release;
+  throw new PhotonError('unsupported', 'this program is not part of a release', {
+    next: `Use that of a package or a tarball, which \`make package\` builds. To run these programs yourself, see ${byHand}`,
+  });
+}
+
+/** Throws `unsupported` without systemd, and says how to run the programs. */
+export function requireSystemd({ dir }: Release): void {
+  if (hasSystemd()) return;
+  const store = '--endpoints https://IP:2379 --cluster NAME';
+  throw new PhotonError('unsupported', 'systemd does not run on this machine', {
+    next: `Create the cluster once, and let your init system run the three programs (${byHand}):
+  ${dir}/photoncloud-ctl ${store} init --environment prod --store-dir /var/lib/photoncloud-store --write-config /etc/photoncloud/config.toml
+  ${dir}/photoncloud-chainfire --data-dir /var/lib/photoncloud-store --listen-client-url https://IP:2379
+  ${dir}/photoncloud-controller ${store} --ca-dir /etc/photoncloud/ca --state-dir /var/lib/photoncloud-controller
+  ${dir}/photoncloud-agent join …, as photoncloud-ctl node token create prints it`,
+  });
+}
+
+/** Prints troubles as `doctor` does. Returns whether one of them is a failure. */
+export function printTroubles({ colour, err }: Terminal, troubles: readonly Pick<Trouble, 'result' | 'message' | 'advice'>[]): boolean {
+  for (const { advice, message, result } of troubles)
+    err(`${paint(result.toUpperCase(), result === 'fail' ? 'bad' : 'warn', colour)}  ${visible(message)}\n      do: ${visible(advice)}\n`);
+  return troubles.some(({ result }) => result === 'fail');
+}
+
+/** machine prepare: prints its troubles and the changes that it has made, as JSON, for `node add`. */
+export async function prepare({ terminal }: InstallHost, isIngress: boolean): Promise<number> {
+  const release = await requireRelease();
+  const facts = await readMachine();
+  const isNew = facts.configured.length === 0;
+  // An unused release of an earlier attempt must not stay the current one.
+  const { changes, troubles } = planMachine(
+    { ...facts, hasRelease: facts.hasRelease && !isNew },
+    { programs: ['photoncloud-agent'], isIngress: isIngress && isNew },
+  );
+  const made = troubles.some(({ result }) => result === 'fail') ? [] : changes;
+  for (const change of made) await changeMachine(change, release);
+  const texts = made.filter(({ change }) => change !== 'link_release').map(describeMachineChange);
+  terminal.out(`${JSON.stringify({ troubles, changes: texts })}\n`);
+  return exitCodes.done;
+}
+
+export async function changeMachine(change: MachineChange, release: Release): Promise<void> {
+  switch (change.change) {
+    case 'link_release':
+      return linkRelease(release);
+    case 'disable_caddy_unit':
+      return void (await systemctl('disable', '--now', 'caddy'));
+    case 'start_docker':
+      return void (await systemctl('enable', '--now', 'docker'));
+    case 'live_restore':
+      return turnOnLiveRestore(change.settings);
+    case 'open_firewall':
+      for (const rule of change.rules) await runProgram('ufw', [...rule.split(' '), 'comment', ufwComment]);
+  }
+}
+
+async function turnOnLiveRestore(settings: string): Promise<void> {
+  // dockerd does not start if a flag and the file have the same setting. One that was stopped could not say so before.
+  if ((await askDocker())?.liveRestore) return;
+  const file = await realpath(daemonJson).catch(() => daemonJson);
+  const before = await stat(file).catch(() => undefined);
+  await diskFiles.write(file, settings, (before?.mode ?? 0o644) & 0o777, before?.gid);
+  await systemctl('reload', 'docker');
+  // The reload is only a signal. If it has no effect, `doctor` reports that.
+  for (let tries = 0; tries < 50 && !(await askDocker())?.liveRestore; tries++) await sleep(100);
+}

@@ -1,0 +1,69 @@
+// uninstall: stops PhotonCloud on this machine, and removes its units, rules and containers.
+// Guarantees: deletes data only with --purge, and never a directory of the machine that a service has mounted. Can be repeated.
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { installPaths, linkedPrograms, unitProgramNames, unitUsers } from '#model/installation.ts';
+import { defaultConfigFile } from '#model/node-files.ts';
+import { ufwComment } from '#plan/install/machine.ts';
+import { readTable } from '#platform/config.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { unitFileOf } from '#platform/system/release.ts';
+import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
+import type { InstallHost } from './command.ts';
+import { outputOf } from './facts.ts';
+import { requireRelease, requireRoot } from './machine.ts';
+
+export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
+  const release = await requireRelease();
+  requireRoot();
+  const data = await dataPaths();
+  if (!yes) await confirm(terminal, purge ? data : undefined);
+  const units = unitProgramNames.filter((program) => existsSync(unitFileOf(program))).reverse();
+  for (const program of units) {
+    terminal.err(`removing ${program}.service\n`);
+    await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), program);
+    await rm(unitFileOf(program));
+  }
+  if (units.length > 0 && hasSystemd()) await systemctl('daemon-reload');
+  if (existsSync(defaultConfigFile)) {
+    terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
+    await runProgram(join(release.dir, 'photoncloud-agent'), ['clean', ...(purge ? ['--volumes'] : [])]).catch((thrown: unknown) => {
+      throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
+    });
+  }
+  const rules = ((await outputOf('ufw', 'show', 'added')) ?? '').matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'));
+  for (const [, rule = ''] of rules) await runProgram('ufw', ['delete', ...rule.split(' ')]);
+  if (purge) await deleteData(data);
+  terminal.out(`PhotonCloud no longer runs on this machine.\n`);
+  if (!purge && data.length > 0)
+    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`photoncloud-ctl install\` starts it again.\n`);
+  return exitCodes.done;
+}
+
+/** The settings come last: a repeated run needs them. */
+async function dataPaths(): Promise<string[]> {
+  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
+  const lib = dirname(installPaths.store);
+  const ofUnits = (await diskFiles.list(lib)).filter((name) => name.startsWith('photoncloud-')).map((name) => join(lib, name));
+  // A directory that the operator has chosen may have other files too.
+  const ofAgent = typeof dataDir === 'string' && basename(dataDir).includes('photoncloud') ? [dataDir] : [];
+  return [...new Set([...ofAgent, ...ofUnits, installPaths.settings])].filter((path) => existsSync(path));
+}
+
+async function confirm({ ask }: InstallHost['terminal'], deleted: readonly string[] | undefined): Promise<void> {
+  const what = `This stops all apps of PhotonCloud on this machine${deleted ? `, and deletes ${['their volumes', ...deleted].join(', ')}` : ''}`;
+  if (!ask) throw new PhotonError('invalid_argument', what, { next: 'To confirm that, add --yes' });
+  if (!/^y(es)?$/i.test((await ask(`${what}. Continue? [y/N] `)).trim())) throw new PhotonError('invalid_argument', 'nothing was changed');
+}
+
+async function deleteData(paths: readonly string[]): Promise<void> {
+  // A mount below them is not ours.
+  await runProgram('rm', ['-rf', '--one-file-system', '--', ...paths]);
+  for (const user of unitUsers) await outputOf('userdel', user);
+  // A package removes its own programs.
+  if (existsSync('/usr/lib/photoncloud')) return;
+  await runProgram('rm', ['-rf', installPaths.root, ...linkedPrograms.map((name) => `/usr/bin/${name}`)]);
+}

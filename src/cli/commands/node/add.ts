@@ -1,0 +1,164 @@
+// node add: installs PhotonCloud on machines over SSH, and joins them.
+// Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be repeated.
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
+import { installPaths } from '#model/installation.ts';
+import { keyOf } from '#model/keys.ts';
+import { findJoinTarget, type NewNodeOptions } from '#ops/nodes/join-target.ts';
+import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import type { Trouble } from '#plan/doctor/finding.ts';
+import { describeScript, nodeOfRemote, packagesScript, readRemote, type RemoteMachine } from '#plan/install/remote.ts';
+import { ownRelease, type Release } from '#platform/system/release.ts';
+import { insist } from '#cli/commands/install/admin.ts';
+import type { Context } from '#cli/context.ts';
+import { rememberDestination } from '#cli/machines/destinations.ts';
+import { copyRelease, withReleases } from '#cli/machines/releases.ts';
+import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
+import type { Environment } from '#cli/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
+
+export interface AddOptions extends NewNodeOptions {
+  /** Packages, for machines of another architecture. */
+  release?: string[];
+  yes: boolean;
+  env: Environment;
+}
+
+/** A machine that has passed the first checks. */
+interface Target extends RemoteMachine {
+  shell: RootShell;
+  release: Release;
+  nodeId: string;
+  isNew: boolean;
+}
+
+const tokenMs = 15 * 60_000;
+
+export async function addNodes(context: Context, hosts: readonly string[], options: AddOptions): Promise<number> {
+  for (const host of hosts) checkDestination(host);
+  if (options.node !== undefined && hosts.length > 1)
+    throw new PhotonError('invalid_argument', '--node allows only one machine', {
+      next: 'Omit it: each node is then named after its host',
+    });
+  // Fails early if no machine could join.
+  await findJoinTarget(context);
+  const own = await ownRelease();
+  const shells: RootShell[] = [];
+  try {
+    return await withReleases(options.release ?? [], async (given) => {
+      const targets: Target[] = [];
+      for (const host of new Set(hosts)) {
+        const shell = await openShell(context, host);
+        shells.push(shell);
+        targets.push(await examine(context, shell, { ...options, releases: [...given, ...(own ? [own] : [])], others: targets }));
+      }
+      await confirmPackages(context, targets, options.yes);
+      return addAll(context, targets, options);
+    });
+  } finally {
+    await Promise.all(shells.map((shell) => shell.close()));
+  }
+}
+
+async function readNodes(context: Context): Promise<Node[]> {
+  return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+}
+
+const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
+
+async function examine(
+  context: Context,
+  shell: RootShell,
+  { others, releases, ...options }: NewNodeOptions & { releases: Release[]; others: readonly Target[] },
+): Promise<Target> {
+  const output = await shell.run(describeScript);
+  try {
+    const machine = readRemote(output, { isIngress: isIngress(options), nowMs: context.clock.now() });
+    const release = releases.find(({ arch }) => arch === machine.arch);
+    if (!release)
+      throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
+        next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
+      });
+    const node = nodeOfRemote(machine, await readNodes(context), options);
+    const other = others.find(({ nodeId }) => nodeId === node.nodeId);
+    if (other)
+      throw new PhotonError('invalid_argument', `${other.shell.name} has the same host name`, {
+        next: 'Add one machine at a time, with --node ID',
+      });
+    return { ...machine, ...node, shell, release };
+  } catch (thrown) {
+    const { code, message, next = '' } = asPhotonError(thrown);
+    throw new PhotonError(code, message, { where: shell.name, next });
+  }
+}
+
+async function confirmPackages({ terminal }: Context, targets: readonly Target[], yes: boolean): Promise<void> {
+  const lacking = targets.filter(({ missing }) => missing.length > 0);
+  if (yes || lacking.length === 0) return;
+  const text = lacking.map(({ missing, shell }) => `${shell.name} lacks ${missing.join(', ')}`).join('\n');
+  if (!terminal.ask) throw new PhotonError('invalid_argument', text, { next: 'To install them with apt, add --yes' });
+  if (!/^(y|yes|)$/i.test((await terminal.ask(`${text}\nInstall them with apt? [Y/n] `)).trim()))
+    throw new PhotonError('invalid_argument', 'nothing was changed', { next: 'Install these packages, then run the command again' });
+}
+
+/** A failure on one machine does not stop the others. */
+async function addAll(context: Context, targets: readonly Target[], options: AddOptions): Promise<number> {
+  const width = Math.max(...targets.map(({ shell }) => shell.name.length));
+  const results = await Promise.all(
+    targets.map(async (target) => {
+      const host = target.shell.name;
+      const say = (text: string): void => context.terminal.err(`${host.padEnd(width)}  ${visible(text)}\n`);
+      try {
+        await add(context, target, options, say);
+        return { host, node_id: target.nodeId, added: true };
+      } catch (thrown) {
+        const error = asPhotonError(thrown).explain().replace(`${host}: `, '');
+        say(`failed: ${error}`);
+        return { host, node_id: target.nodeId, added: false, error };
+      }
+    }),
+  );
+  printResult(context, results, () => {
+    for (const { added, node_id: id } of results) if (added) context.terminal.out(`node/${id} is active\n`);
+  });
+  if (results.every(({ added }) => added)) return exitCodes.done;
+  context.terminal.err('To continue, run the same command again.\n');
+  return exitCodes.failed;
+}
+
+async function add(context: Context, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
+  const { arch, isNew, missing, nodeId, release, shell, system } = target;
+  if (missing.length > 0) {
+    say(`installing ${missing.join(', ')}`);
+    await shell.run(packagesScript(target));
+  }
+  say(`copying PhotonCloud ${release.version} to ${system}, ${arch}`);
+  const dir = await copyRelease(shell, release);
+  const prepared = await shell.run(`${dir}/photoncloud-ctl machine prepare${isIngress(options) ? ' --ingress' : ''}`);
+  const { changes, troubles } = JSON.parse(prepared.trim().split('\n').at(-1) ?? '') as { changes: string[]; troubles: Trouble[] };
+  for (const change of changes) say(change);
+  for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
+  if (troubles.some(({ result }) => result === 'fail')) throw new PhotonError('unsupported', 'this machine cannot become a node yet');
+  if (isNew) await rememberDestination({ ...context, env: options.env }, nodeId, shell.name);
+  say(`joining as node/${nodeId}`);
+  await join(context, target, options);
+  await insist(context.signal, `node/${nodeId} to become active`, async () => {
+    const node = (await readNodes(context)).find(({ node_id: id }) => id === nodeId);
+    const isAlive = (await context.store.get(keyOf(context.clusterId, 'liveness', nodeId))).kv !== undefined;
+    return (isAlive && (node?.state === 'active' || node?.state === 'draining')) || undefined;
+  });
+}
+
+async function join(context: Context, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
+  const created = await createToken(context, { node: nodeId, roles, labels, replace: isNew && replace, ttlMs: tokenMs, uses: 1 });
+  const args = [...created.controllers, '--ca-fingerprint', created.ca_fingerprint, '--node-id', nodeId].map(quote).join(' ');
+  try {
+    // The agent would wait for a controller for ten minutes, and says why.
+    await shell.run(`PHOTONCLOUD_JOIN_TOKEN=$(cat) timeout 120 ${installPaths.current}/photoncloud-agent join ${args} >&2`, created.token);
+  } finally {
+    // A machine that had joined before does not use it.
+    await revokeToken(context, { token: created.token_id });
+  }
+}

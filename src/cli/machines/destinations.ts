@@ -1,0 +1,44 @@
+// Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's own configuration.
+import { join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { type Environment, stateDirectory } from '#cli/options.ts';
+import { openShell, type RootShell, type ShellContext } from './shell.ts';
+
+export interface Destinations {
+  clusterId: string;
+  env: Environment;
+}
+
+const fileOf = ({ clusterId, env }: Destinations, nodeId: string): string => join(stateDirectory(env), `ssh-${clusterId}`, nodeId);
+
+/** Call it only with a node id that the machine has not chosen itself: later commands send that node's secrets there. */
+export function rememberDestination(destinations: Destinations, nodeId: string, destination: string): Promise<void> {
+  return diskFiles.write(fileOf(destinations, nodeId), destination, 0o600);
+}
+
+/**
+ * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the node's address as `sshUser`.
+ * Throws `conflict` if another machine answers, and as `openShell`.
+ */
+export async function openNodeShell(
+  context: ShellContext & Destinations,
+  { ip, machine_id: machineId, node_id: nodeId }: Pick<Node, 'ip' | 'machine_id' | 'node_id'>,
+  sshUser?: string,
+): Promise<RootShell> {
+  const byAddress = sshUser === undefined ? ip : `${sshUser}@${ip}`;
+  const isHere = await isOwnAddress(ip);
+  const shell = await openShell(context, isHere ? undefined : ((await diskFiles.read(fileOf(context, nodeId))) ?? byAddress));
+  try {
+    if (machineId === undefined || (await shell.run('cat /etc/machine-id')).includes(machineId)) return shell;
+    throw new PhotonError('conflict', `this is not the machine of node/${nodeId}: it has another machine id`, {
+      where: shell.name,
+      next: `If it was reinstalled: photoncloud-ctl node add HOST --node ${nodeId} --replace`,
+    });
+  } catch (thrown) {
+    await shell.close();
+    throw thrown;
+  }
+}

@@ -1,0 +1,45 @@
+// The files, users and ports of an installation under systemd. The units in src/package/units name the same.
+import { defaultConfigFile } from './node-files.ts';
+
+export const installPaths = {
+  /** Has `releases/ID` for each kept release, and the link `current`. No package owns these files. */
+  root: '/opt/photoncloud',
+  releases: '/opt/photoncloud/releases',
+  current: '/opt/photoncloud/current',
+  settings: '/etc/photoncloud',
+  /** The administrator's configuration of photoncloud-ctl. */
+  config: '/etc/photoncloud/config.toml',
+  ca: '/etc/photoncloud/ca',
+  store: '/var/lib/photoncloud-store',
+  controller: '/var/lib/photoncloud-controller',
+  units: '/etc/systemd/system',
+} as const;
+
+/** The programs with a unit, in the order of their start. A machine runs those whose `settings` exist. Without `user`: root. */
+export const unitPrograms = {
+  'photoncloud-chainfire': { settings: '/etc/photoncloud/store.env', user: 'photoncloud-store' },
+  'photoncloud-controller': { settings: '/etc/photoncloud/controller.toml', user: 'photoncloud-controller' },
+  'photoncloud-agent': { settings: defaultConfigFile },
+} as const satisfies Record<string, { settings: string; user?: string }>;
+export type UnitProgram = keyof typeof unitPrograms;
+export const unitProgramNames = Object.keys(unitPrograms) as UnitProgram[];
+export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user' in program ? [program.user] : []));
+
+/** The programs that people start: each has a link in /usr/bin. */
+export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
+
+export const installPorts = { store: 2379, controller: 8443, controllerHealth: 9100, agentHealth: 9101, agent: 9102, routes: 80 } as const;
+
+/** By the answer of `uname -m`. */
+export const architectures = { x86_64: 'amd64', aarch64: 'arm64' } as const;
+export type Architecture = (typeof architectures)[keyof typeof architectures];
+
+/** The file release.json of a release. */
+export interface ReleaseInfo {
+  /** The version and a digest of the programs, the same for all architectures. Names the release's directory. */
+  id: string;
+  version: string;
+  /** The newest format that the release understands. */
+  format: number;
+  arch: Architecture;
+}

@@ -1,0 +1,84 @@
+// Builds a release: one directory with the programs, their units, a private Node.js, completions and man pages.
+// Guarantees: the directory works at any place, and needs nothing of the machine but a shell and glibc.
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { nativeName, programs } from '#build.ts';
+import { scripts } from '#cli/commands/completion/scripts.ts';
+import type { Architecture, ReleaseInfo } from '#model/installation.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import type { Release } from '#platform/system/release.ts';
+import { manPages } from './man-pages.ts';
+
+const root = join(import.meta.dirname, '../..');
+const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
+
+/** Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. */
+const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); exec "\${own%/*}/node" "$own" "$@"\n`;
+
+const completionFiles: Readonly<Record<string, string>> = {
+  bash: 'bash-completion/completions/photoncloud-ctl',
+  zsh: 'zsh/site-functions/_photoncloud-ctl',
+  fish: 'fish/vendor_completions.d/photoncloud-ctl.fish',
+};
+
+/** `programDir`: as `buildPrograms` has written it. `dir` must not exist. */
+export async function buildRelease(programDir: string, dir: string, info: Omit<ReleaseInfo, 'id'>): Promise<Release> {
+  const digest = createHash('sha256').update(process.version);
+  const write = async (name: string, content: string | Buffer, mode = 0o644): Promise<void> => {
+    digest.update(content);
+    await mkdir(dirname(join(dir, name)), { recursive: true });
+    await writeFile(join(dir, name), content, { mode });
+  };
+  for (const name of Object.keys(programs))
+    await write(
+      name,
+      (await readFile(join(programDir, name), 'utf8')).replace(/^#!.*\n/, () => launcher),
+      0o755,
+    );
+  for (const [name, text] of await units()) await write(`units/${name}`, text);
+  for (const [shell, name] of Object.entries(completionFiles)) await write(`share/${name}`, scripts[shell] ?? '');
+  for (const [name, text] of await manPages(programDir, info.version)) await write(`share/man/man1/${name}.1`, text);
+  const release = { id: `${info.version}-${digest.digest('hex').slice(0, 8)}`, ...info };
+  await write('release.json', `${JSON.stringify(release)}\n`);
+  const node = await npmPackage(`node-linux-${npmArchitectures[info.arch]}`, process.versions.node);
+  await copyFile(join(node, 'bin/node'), join(dir, 'node'));
+  await copyFile(join(await lmdbPackage(info.arch), 'node.napi.glibc.node'), join(dir, nativeName));
+  await write('share/doc/photoncloud/copyright', await readFile(join(root, 'LICENSE')));
+  await write('share/doc/photoncloud/LICENSE-node', await readFile(join(node, 'LICENSE')));
+  await write('share/doc/photoncloud/THIRD-PARTY-LICENSES.txt', await readFile(join(programDir, 'THIRD-PARTY-LICENSES.txt')));
+  await runProgram('chmod', ['-R', 'u=rwX,go=rX', dir]);
+  return { ...release, dir };
+}
+
+/** Each unit with a user of its own gets the lines of hardening.conf. */
+async function units(): Promise<[name: string, text: string][]> {
+  const read = (name: string): Promise<string> => readFile(join(import.meta.dirname, 'units', name), 'utf8');
+  const names = (await readdir(join(import.meta.dirname, 'units'))).filter((name) => name.endsWith('.service')).sort();
+  const hardening = await read('hardening.conf');
+  const texts = await Promise.all(names.map(read));
+  return texts.map((text, at) => [names[at] ?? '', /^User=/m.test(text) ? text + hardening : text]);
+}
+
+async function lmdbPackage(arch: Architecture): Promise<string> {
+  return npmPackage(`@lmdb/lmdb-linux-${npmArchitectures[arch]}`, await versionIn(join(root, 'node_modules/lmdb')));
+}
+
+async function versionIn(packageDir: string): Promise<string> {
+  return (JSON.parse(await readFile(join(packageDir, 'package.json'), 'utf8')) as { version: string }).version;
+}
+
+/** The directory of a package: the installed one, or else a download. npm installs only those of this machine's architecture. */
+async function npmPackage(name: string, version: string): Promise<string> {
+  const cached = join(root, '.work/npm', `${name.replace('/', '-')}-${version}`);
+  for (const dir of [join(root, 'node_modules', name), join(root, 'node_modules/node/node_modules', name), cached])
+    if (existsSync(dir) && (await versionIn(dir)) === version) return dir;
+  const download = `${cached}.${process.pid}`;
+  await mkdir(download, { recursive: true });
+  const file = (await runProgram('npm', ['pack', '--silent', '--pack-destination', download, `${name}@${version}`])).trim();
+  await runProgram('tar', ['-xzf', join(download, file), '-C', download]);
+  await rename(join(download, 'package'), cached);
+  await rm(download, { recursive: true });
+  return cached;
+}

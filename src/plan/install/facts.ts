@@ -1,0 +1,52 @@
+// What `install` and `node add` know about a machine before they change it.
+import type { UnitProgram } from '#model/installation.ts';
+import type { Subnet } from '#plan/shared/subnet.ts';
+
+export interface MachineFacts {
+  /** As `uname -r` prints it. */
+  kernel: string;
+  /** Of `nft`, `ip` and `caddy`. */
+  missingTools: readonly string[];
+  /** Absent if Docker is not installed. */
+  docker?: DockerFacts;
+  /** The unit of Caddy's package, if it is enabled or runs. `isUnused`: its Caddyfile is still that of the package. */
+  caddyUnit?: { isUnused: boolean };
+  /** TCP listeners. `owner`: the unit of the process, or else its name. */
+  listeners: readonly { port: number; owner: string }[];
+  networks: readonly Subnet[];
+  /** Below /var/lib. */
+  freeBytes: number;
+  /** Undefined if the machine does not say. */
+  isClockSynchronized: boolean | undefined;
+  /** An active firewall. `rules`: for ufw, as `ufw show added` prints them. */
+  firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
+  /** The programs with settings on this machine. */
+  configured: readonly UnitProgram[];
+  /** The programs whose unit is that of the current release, is enabled, and runs. */
+  running: readonly UnitProgram[];
+  /** Whether `current` leads to a release. */
+  hasRelease: boolean;
+}
+
+export interface DockerFacts {
+  /** Absent if dockerd does not answer. */
+  info?: { liveRestore: boolean; isInSwarm: boolean };
+  /** The text of daemon.json; absent if there is none. */
+  settings?: string;
+}
+
+/** What a machine has of a cluster's first machine. */
+export interface ClusterFiles {
+  /** The CA, or the administrator's configuration. */
+  hasKeys: boolean;
+  hasStore: boolean;
+  /** An earlier `install` was interrupted before its store was complete. */
+  hasUnfinishedStore: boolean;
+  hasCa: boolean;
+  /** The agent has a certificate. */
+  hasJoined: boolean;
+  /** The users of the units exist, and can use their files. */
+  hasUsers: boolean;
+  /** The user behind `sudo`, unless it has a configuration for this cluster. */
+  userWithoutAccess?: string;
+}

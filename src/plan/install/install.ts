@@ -1,0 +1,94 @@
+// Decides what `install` changes: on a new machine everything, later only what is missing.
+// Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
+import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import type { Trouble } from '#plan/doctor/finding.ts';
+import { subnetText } from '#plan/shared/subnet.ts';
+import type { ClusterFiles, MachineFacts } from './facts.ts';
+import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';
+import { freeRange, networkIn, serviceRanges } from './ranges.ts';
+
+export type ClusterChange =
+  | { change: 'create_cluster'; serviceRange: string }
+  | { change: 'create_users' | 'join' }
+  | { change: 'write_settings' | 'start_unit'; program: UnitProgram }
+  | { change: 'give_access'; user: string };
+export type InstallChange = MachineChange | ClusterChange;
+
+export interface InstallRequest {
+  clusterId: string;
+  /** Of this machine. */
+  ip: string;
+  isIngress: boolean;
+  /** Absent: the first free one. */
+  serviceRange?: string | undefined;
+}
+
+export function planInstall(facts: MachineFacts, files: ClusterFiles, request: InstallRequest): Planned<InstallChange> {
+  const { configured, running } = facts;
+  const isNew = !files.hasStore && (files.hasUnfinishedStore || (!files.hasKeys && !configured.includes('photoncloud-agent')));
+  const isFirst = isNew || files.hasStore;
+  const runs: Partial<Record<UnitProgram, boolean>> = {
+    'photoncloud-chainfire': isFirst,
+    'photoncloud-controller': isFirst,
+    'photoncloud-agent': isFirst,
+  };
+  const programs = unitProgramNames.filter((program) => runs[program] === true || configured.includes(program));
+  const joins = isFirst && !files.hasJoined;
+  const machine = planMachine(facts, { programs, isIngress: joins && request.isIngress });
+  const cluster = isNew ? planCluster(facts, request) : { troubles: checkFiles(facts, files), changes: [] };
+  const others = programs.filter((program) => program !== 'photoncloud-agent');
+  const start = (program: UnitProgram): ClusterChange[] =>
+    programs.includes(program) && !running.includes(program) ? [{ change: 'start_unit', program }] : [];
+  const changes: InstallChange[] = [
+    ...machine.changes,
+    ...cluster.changes,
+    ...(others.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
+    ...others.filter((program) => !configured.includes(program)).map((program) => ({ change: 'write_settings', program }) as const),
+    ...others.flatMap(start),
+    ...(joins ? [{ change: 'join' } as const] : []),
+    ...start('photoncloud-agent'),
+    ...((isNew || files.hasCa) && files.userWithoutAccess !== undefined
+      ? [{ change: 'give_access', user: files.userWithoutAccess } as const]
+      : []),
+  ];
+  return { troubles: [...machine.troubles, ...cluster.troubles], changes };
+}
+
+function planCluster({ networks }: MachineFacts, { serviceRange: named }: InstallRequest): Planned<ClusterChange> {
+  const serviceRange = named ?? freeRange(serviceRanges, networks) ?? serviceRanges[0];
+  const used = networkIn(serviceRange, networks);
+  const message = used && `the range of services ${serviceRange} overlaps the network ${subnetText(used)} of this machine`;
+  return {
+    troubles: message === undefined ? [] : [failure(message, 'choose another with --service-range')],
+    changes: [{ change: 'create_cluster', serviceRange }],
+  };
+}
+
+/** An empty store in place of a lost one would hide the loss. */
+function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
+  const advice = 'restore the cluster from its backup (docs/backup.md). To delete it instead: photoncloud-ctl uninstall --purge';
+  if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
+  if (!hasStore && (configured.length === 0 || configured.includes('photoncloud-chainfire')))
+    return [failure(`${installPaths.settings} has the files of a cluster, but its store is missing: ${installPaths.store}`, advice)];
+  return [];
+}
+
+/** What a change does, for the operator. */
+export function describeChange(change: InstallChange, { clusterId, ip, isIngress }: InstallRequest): string {
+  switch (change.change) {
+    case 'create_cluster':
+      return `create the cluster ${clusterId} at ${ip}, with its CA and its store; services get addresses in ${change.serviceRange}`;
+    case 'create_users':
+      return 'create users for the store and the controller';
+    case 'write_settings':
+      return `write ${unitPrograms[change.program].settings}`;
+    case 'start_unit':
+      return `start ${change.program}.service`;
+    case 'join':
+      return `join this machine as ${isIngress ? 'an ingress node' : 'a node'}`;
+    case 'give_access':
+      return `give the user ${change.user} the role operator, in ~/.config/photoncloud`;
+    default:
+      return describeMachineChange(change);
+  }
+}

@@ -1,0 +1,154 @@
+// Decides whether a machine can become a node, and what must change on it first.
+// Guarantees: keeps every setting of the machine's owner. Only ufw gets rules; for other firewalls the operator gets the list of ports.
+import { portRangeOf } from '#model/defaults.ts';
+import { installPaths, installPorts, type UnitProgram } from '#model/installation.ts';
+import { isObject } from '#model/json.ts';
+import type { Trouble } from '#plan/doctor/finding.ts';
+import type { DockerFacts, MachineFacts } from './facts.ts';
+import { freeRange, networkPools } from './ranges.ts';
+
+export type MachineChange =
+  | { change: 'link_release' | 'disable_caddy_unit' | 'start_docker' }
+  | { change: 'live_restore'; settings: string }
+  | { change: 'open_firewall'; rules: string[] };
+
+export interface Planned<Change> {
+  /** With a `fail` among them, nothing may change. */
+  troubles: Trouble[];
+  changes: Change[];
+}
+
+/** What the machine will run. */
+export interface MachineRole {
+  programs: readonly UnitProgram[];
+  isIngress: boolean;
+}
+
+export const daemonJson = '/etc/docker/daemon.json';
+/** Marks our rules in ufw. */
+export const ufwComment = 'photoncloud';
+const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
+
+const portsOf: Partial<Record<UnitProgram, number[]>> = {
+  'photoncloud-chainfire': [installPorts.store],
+  'photoncloud-controller': [installPorts.controller],
+  'photoncloud-agent': [installPorts.agentHealth, installPorts.agent],
+};
+
+export const failure = (message: string, advice: string): Trouble => ({ result: 'fail', message, advice });
+export const warning = (message: string, advice: string): Trouble => ({ result: 'warn', message, advice });
+
+export function planMachine(facts: MachineFacts, role: MachineRole): Planned<MachineChange> {
+  const parts: Partial<Planned<MachineChange>>[] = [
+    { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },
+    { troubles: checkSystem(facts) },
+    planPorts(facts, role),
+    planDocker(facts.docker),
+    planFirewall(facts, role),
+  ];
+  return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
+}
+
+function checkSystem({ configured, docker, freeBytes, isClockSynchronized, kernel, missingTools, networks }: MachineFacts): Trouble[] {
+  const troubles: Trouble[] = [];
+  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part));
+  if (major * 1000 + minor < 5010) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
+  for (const [tool, name] of Object.entries({ nft: 'nftables', ip: 'iproute2' }))
+    if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${name}`));
+  if (freeBytes < fewBytes)
+    troubles.push(
+      (freeBytes < leastBytes ? failure : warning)(`/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`, 'free 5 GiB there'),
+    );
+  if (isClockSynchronized === false)
+    troubles.push(warning('the clock is not synchronized, and certificates depend on it', 'run: timedatectl set-ntp true'));
+  if (docker && !configured.includes('photoncloud-agent') && freeRange(networkPools, networks) === undefined)
+    troubles.push(failure(`the networks of this machine use all ranges for containers: ${networkPools.join(', ')}`, 'free one of them'));
+  return troubles;
+}
+
+function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): Planned<MachineChange> {
+  const { caddyUnit, listeners, missingTools } = facts;
+  const ownerOf = (port: number): string | undefined => listeners.find((one) => one.port === port)?.owner;
+  const troubles = programs.flatMap((program) =>
+    (portsOf[program] ?? []).flatMap((port) => {
+      const owner = ownerOf(port);
+      // A program with settings may have other ports.
+      if (owner === undefined || facts.configured.includes(program)) return [];
+      return [failure(`port ${port} is in use by ${owner}, and ${program} needs it`, `stop ${owner}, or use another machine`)];
+    }),
+  );
+  if (!isIngress) return { troubles, changes: [] };
+  const owner = ownerOf(installPorts.routes) ?? (caddyUnit && 'caddy.service');
+  const isFreed = caddyUnit?.isUnused === true && owner === 'caddy.service';
+  if (missingTools.includes('caddy'))
+    troubles.push(failure('caddy is not installed, and an ingress node needs it', 'install the package caddy, or omit the role ingress'));
+  else if (owner !== undefined && !isFreed)
+    troubles.push(
+      failure(`port ${installPorts.routes} is in use by ${owner}, and routes need it`, `stop ${owner}, or omit the role ingress`),
+    );
+  return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
+}
+
+function planDocker(docker: DockerFacts | undefined): Partial<Planned<MachineChange>> {
+  if (!docker)
+    return { troubles: [warning('Docker is not installed, so this machine runs no containers', 'install it before this machine joins')] };
+  const { info, settings = '{}\n' } = docker;
+  const parsed = parseSettings(settings);
+  if (!parsed) return { troubles: [failure(`${daemonJson} is not a JSON object, so dockerd cannot start`, 'correct the file')] };
+  const start: MachineChange[] = info ? [] : [{ change: 'start_docker' }];
+  // A swarm does not allow it. `doctor` reports it if it is off.
+  if (info?.liveRestore === true || info?.isInSwarm === true || 'live-restore' in parsed) return { changes: start };
+  return { changes: [...start, { change: 'live_restore', settings: withLiveRestore(settings, Object.keys(parsed).length === 0) }] };
+}
+
+function parseSettings(text: string): Record<string, unknown> | undefined {
+  try {
+    const parsed: unknown = JSON.parse(text.trim() || '{}');
+    return isObject(parsed) ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Inserts a line, so that the owner's text stays as it is. */
+function withLiveRestore(text: string, isEmpty: boolean): string {
+  if (isEmpty) return '{\n  "live-restore": true\n}\n';
+  return text.replace(/\{(\s*)/, '{$1"live-restore": true,$1');
+}
+
+function planFirewall(
+  { firewall, networks, configured }: MachineFacts,
+  { isIngress, programs }: MachineRole,
+): Partial<Planned<MachineChange>> {
+  if (!firewall) return {};
+  const { from, to } = portRangeOf({});
+  const own = programs.flatMap((program) => portsOf[program] ?? []).filter((port) => port !== installPorts.agentHealth);
+  const ports = [...own, `${from}:${to}`, ...(isIngress ? [installPorts.routes, 443] : [])];
+  const pool = freeRange(networkPools, networks) ?? networkPools[0];
+  if (firewall.name !== 'ufw') {
+    if (configured.includes('photoncloud-agent')) return {};
+    const advice = `let it accept the TCP ports ${ports.join(', ')}, and everything from ${pool}`;
+    return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
+  }
+  // The pool of a node is in use by its own containers.
+  const hasPool = new RegExp(`^ufw allow from \\S+ comment '${ufwComment}'`, 'm').test(firewall.rules);
+  const desired = [...ports.map((port) => `allow ${port}/tcp`), ...(hasPool ? [] : [`allow from ${pool}`])];
+  const rules = desired.filter((rule) => !`${firewall.rules}\n`.replaceAll(/ comment .*/g, '').includes(`ufw ${rule}\n`));
+  return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
+}
+
+/** What a change does, for the operator. */
+export function describeMachineChange(change: MachineChange): string {
+  switch (change.change) {
+    case 'link_release':
+      return `copy the programs to ${installPaths.root}`;
+    case 'disable_caddy_unit':
+      return "disable caddy.service, which serves only its package's example: the agent runs its own Caddy";
+    case 'start_docker':
+      return 'start Docker';
+    case 'live_restore':
+      return `turn on live-restore in ${daemonJson}; no container restarts`;
+    case 'open_firewall':
+      return `add to ufw: ${change.rules.join(', ')}`;
+  }
+}

@@ -1,0 +1,78 @@
+// Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
+import { PhotonError } from '#model/errors.ts';
+import type { Node } from '#model/generated.ts';
+import { type Architecture, architectures } from '#model/installation.ts';
+import { nodeIdOf } from '#plan/security/node-admission.ts';
+
+/** The Debian packages that a node needs, by a command of each. */
+const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy' };
+const largestSkewS = 30;
+
+/** Prints what `readRemote` reads. Changes nothing. */
+export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
+  echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
+  [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes
+  for tool in apt-get ${Object.keys(packageOf).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done`;
+
+export interface RemoteMachine {
+  system: string;
+  arch: Architecture;
+  hostname: string;
+  machineId: string;
+  isProxmox: boolean;
+  /** Debian's names. */
+  missing: string[];
+}
+
+/** Throws `unsupported` if the machine cannot become a node. `nowMs`: when the script ran, by this machine's clock. */
+export function readRemote(output: string, { isIngress, nowMs }: { isIngress: boolean; nowMs: number }): RemoteMachine {
+  const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
+  const text = (name: string): string => (said.get(name) ?? '').replaceAll(/[^ -~]/g, '').slice(0, 100);
+  const arch = Object.entries(architectures).find(([name]) => name === text('arch'))?.[1];
+  if (!arch) throw unsupported(`there is no release for its architecture ${text('arch')}`, 'Use a machine with amd64 or arm64');
+  const [, major = 0, minor = 0] = (/^glibc (\d+)\.(\d+)/.exec(text('glibc')) ?? []).map(Number);
+  if (major * 1000 + minor < 2034)
+    throw unsupported(`${text('system')} has no glibc 2.34`, 'Use Debian 12, Ubuntu 22.04, or a newer system');
+  if (!said.has('systemd')) throw unsupported('systemd does not run there', 'Join it by hand: docs/install.md#install-by-hand');
+  const skewS = Math.round(Number(text('now')) - nowMs / 1000);
+  if (!(Math.abs(skewS) <= largestSkewS))
+    throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
+  const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || (tool === 'caddy' && !isIngress) ? [] : [name]));
+  if (missing.length > 0 && !said.has('apt-get'))
+    throw unsupported(
+      `it has no apt, and lacks ${missing.join(', ')}`,
+      'Install them with its package manager, then run the command again',
+    );
+  return { system: text('system'), arch, hostname: text('name'), machineId: text('id'), isProxmox: said.has('proxmox'), missing };
+}
+
+const unsupported = (message: string, next: string): PhotonError => new PhotonError('unsupported', message, { next });
+
+/** Installs the missing packages, and keeps the machine's own settings. */
+export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
+  // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
+  const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
+  const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
+  // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
+  const apparmor = missing.includes('docker.io') ? '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)' : '';
+  // One unreachable source fails the update, such as Proxmox's without a subscription.
+  return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
+    ${apt} install --no-install-recommends --no-remove ${missing.join(' ')} ${apparmor} >/dev/null`;
+}
+
+/** The node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine. Throws `already_exists`. */
+export function nodeOfRemote(
+  { hostname, machineId }: RemoteMachine,
+  nodes: readonly Pick<Node, 'node_id' | 'machine_id'>[],
+  { node: named, replace = false }: { node?: string | undefined; replace?: boolean | undefined },
+): { nodeId: string; isNew: boolean } {
+  const nodeId = named ?? nodeIdOf(hostname);
+  if (nodeId === undefined) throw new PhotonError('invalid_argument', 'its host name gives no node id', { next: 'Name one with --node' });
+  const existing = nodes.find((node) => node.node_id === nodeId);
+  // Only the operator may choose the node that a machine takes over.
+  if (!existing || (named !== undefined && (replace || existing.machine_id === undefined))) return { nodeId, isNew: true };
+  if (existing.machine_id === machineId) return { nodeId, isNew: false };
+  throw new PhotonError('already_exists', `node/${nodeId} exists already, and is not this machine`, {
+    next: `Choose another id with --node. If this machine takes its place: --node ${nodeId} --replace`,
+  });
+}

@@ -41,13 +41,8 @@ await runMain({
 async function serve(settings: ControllerSettings, signal: AbortSignal): Promise<void> {
   const { cluster } = settings;
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
-  const watchdog = createWatchdog(systemClock, log);
   const authorities = await openConfiguredCa(settings, log);
-  const { store, endpoints, users } = openOwnStore(cluster, {
-    authorities,
-    directory: settings.state_dir ?? settings.api?.ca_dir,
-    log,
-  });
+  const { store, endpoints, users } = openOwnStore(cluster, { authorities, directory: settings.state_dir ?? settings.api?.ca_dir, log });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
   // The audit key is read first, so that a wrong path stops the program before any part starts.
@@ -75,19 +70,9 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     reachAgent: async (nodeId, address) =>
       reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
   };
+  const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users };
   const controller = await createController(
-    {
-      store,
-      clock: systemClock,
-      random: systemRandom,
-      log,
-      files: diskFiles,
-      registries: new RegistryClient(),
-      network,
-      audit,
-      users,
-      watchdog,
-    },
+    { ...ports, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,

@@ -40,7 +40,7 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   for (const [name, text] of await units()) await write(`units/${name}`, text);
   for (const [shell, name] of Object.entries(completionFiles)) await write(`share/${name}`, scripts[shell] ?? '');
   for (const [name, text] of await manPages(programDir, info.version)) await write(`share/man/man1/${name}.1`, text);
-  const release = { id: `${info.version}-${digest.digest('hex').slice(0, 8)}`, ...info };
+  const release = { id: `${info.version}-${digest.copy().digest('hex').slice(0, 8)}`, ...info };
   await write('release.json', `${JSON.stringify(release)}\n`);
   const node = await npmPackage(`node-linux-${npmArchitectures[info.arch]}`, process.versions.node);
   await copyFile(join(node, 'bin/node'), join(dir, 'node'));

@@ -22,6 +22,7 @@ export function rememberDestination(destinations: Destinations, nodeId: string, 
 /**
  * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the node's address as `sshUser`.
  * Throws `conflict` if another machine answers, and as `openShell`.
+ * @public
  */
 export async function openNodeShell(
   context: ShellContext & Destinations,

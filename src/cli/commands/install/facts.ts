@@ -67,7 +67,7 @@ async function ownerOf(port: number, inode: string): Promise<{ port: number; own
 async function readDocker(): Promise<DockerFacts | undefined> {
   if (!(await hasTool('dockerd'))) return undefined;
   const settings = await diskFiles.read(daemonJson);
-  const { isActive } = await readUnitState('docker');
+  const { isActive } = await readUnitState('docker.service');
   // A question to the socket would start dockerd.
   const answer = isActive ? await askDocker() : undefined;
   return { ...(settings !== undefined && { settings }), ...(answer && { info: answer }) };

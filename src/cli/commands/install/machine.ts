@@ -73,7 +73,7 @@ export async function changeMachine(change: MachineChange, release: Release): Pr
     case 'disable_caddy_unit':
       return void (await systemctl('disable', '--now', 'caddy'));
     case 'start_docker':
-      return void (await systemctl('enable', '--now', 'docker'));
+      return void (await systemctl('enable', '--now', 'docker.service'));
     case 'live_restore':
       return turnOnLiveRestore(change.settings);
     case 'open_firewall':
@@ -87,7 +87,7 @@ async function turnOnLiveRestore(settings: string): Promise<void> {
   const file = await realpath(daemonJson).catch(() => daemonJson);
   const before = await stat(file).catch(() => undefined);
   await diskFiles.write(file, settings, (before?.mode ?? 0o644) & 0o777, before?.gid);
-  await systemctl('reload', 'docker');
+  await systemctl('reload', 'docker.service');
   // The reload is only a signal. If it has no effect, `doctor` reports that.
   for (let tries = 0; tries < 50 && !(await askDocker())?.liveRestore; tries++) await sleep(100);
 }

@@ -217,7 +217,7 @@ test('a container whose network was removed during its restart pause is recreate
 test('an app that the kernel kills for lack of memory is reported as out_of_memory', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    bed.host.behaviour = () => ({ exitAfterMs: 100, exitCode: 137, oomKilled: true });
+    bed.host.behaviour = () => ({ exitAfterMs: 100, exitCode: 137, oomKills: 1 });
     bed.run();
     await bed.assign('web-0');
     assert.equal((await bed.untilState('web-0', 'unhealthy')).reason_code, 'out_of_memory');

@@ -43,7 +43,7 @@ describe('cgroups', () => {
     // An enabled controller is not written again.
     assert.equal(text(join(root, 'cgroup.subtree_control')), 'cpu memory\n');
     assert.equal(text(join(root, 'photoncloud/cgroup.subtree_control')), '+memory');
-    assert.equal(cgroups.oomKilled('app'), true);
+    assert.equal(cgroups.oomKills('app'), 1);
     assert.deepEqual(cgroups.members('app'), [12, 13]);
   });
 
@@ -60,7 +60,7 @@ describe('cgroups', () => {
     assert.equal(text(join(cpu, 'cpu.cfs_quota_us')), '25000');
     assert.equal(text(join(memory, 'memory.limit_in_bytes')), '67108864');
     assert.equal(text(join(memory, 'memory.memsw.limit_in_bytes')), '67108864');
-    assert.equal(cgroups.oomKilled('app'), false);
+    assert.equal(cgroups.oomKills('app'), 0);
   });
 
   it('creates no group without limits, and refuses a limit that cannot be set', () => {

@@ -200,14 +200,10 @@ export class Cgroups {
     return [...pids];
   }
 
-  /** Whether the kernel killed a process of the group because memory was exhausted. */
-  oomKilled(name: string): boolean {
-    return this.#groups(name).some((group) => {
-      for (const file of ['memory.events', 'memory.oom_control']) {
-        if (Number(/^oom_kill (\d+)$/m.exec(textOf(join(group, file)))?.[1] ?? 0) > 0) return true;
-      }
-      return false;
-    });
+  /** How many processes of the group the kernel has killed because memory was exhausted. */
+  oomKills(name: string): number {
+    const files = this.#groups(name).flatMap((group) => ['memory.events', 'memory.oom_control'].map((file) => join(group, file)));
+    return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(textOf(file))?.[1] ?? 0)));
   }
 
   /** Removes the group, unless it still has processes. */

@@ -67,7 +67,7 @@ interface StateFile {
   startedAt?: number;
   endedAt?: number;
   exitCode?: number;
-  oomKilled?: boolean;
+  oomKills?: number;
   /** The previous file was damaged, so `spec` is unknown. */
   isRebuilt?: boolean;
   /** The process that this one replaces or has replaced. It may still be finishing its work. */
@@ -130,7 +130,7 @@ class Starter implements LocalStarter {
   /** Tokens of this agent's own children until their exit event: the exit code arrives shortly after the exit. */
   readonly #living = new Set<string>();
   /** The last exit of this agent's own children, by name. It is known here before it is on disk. */
-  readonly #ends = new Map<string, { token: string; exitCode: number; endedAt: number; oomKilled: boolean }>();
+  readonly #ends = new Map<string, { token: string; exitCode: number; endedAt: number; oomKills: number }>();
   readonly #subscribers = new Set<(name: string) => void>();
   /** Processes that were running at the last check and did not ask for a replacement. */
   #seen = new Set<string>();
@@ -462,7 +462,7 @@ class Starter implements LocalStarter {
     const running = this.#running(state);
     const end = this.#ends.get(state.name);
     const seen = { ...state, ...(running ? {} : this.#writtenEnd(state)), ...(end?.token === state.token ? end : {}) };
-    const { name, pid, startTime, startedAt, endedAt, exitCode, oomKilled, spec } = seen;
+    const { name, pid, startTime, startedAt, endedAt, exitCode, oomKills, spec } = seen;
     if (pid === undefined || startTime === undefined) return undefined;
     return {
       name,
@@ -473,7 +473,7 @@ class Starter implements LocalStarter {
       startedAt: startedAt ?? 0,
       ...(running || endedAt === undefined ? {} : { endedAt }),
       ...(running || exitCode === undefined ? {} : { exitCode }),
-      ...(running ? {} : { oomKilled: oomKilled ?? this.#cgroups.oomKilled(this.#group(name)) }),
+      ...((!running || spec.memoryBytes !== undefined) && { oomKills: oomKills ?? this.#cgroups.oomKills(this.#group(name)) }),
       spec,
     };
   }
@@ -561,7 +561,7 @@ class Starter implements LocalStarter {
       const end = {
         exitCode: exitCodeOf(code, signal),
         endedAt: this.#clock.now(),
-        oomKilled: this.#cgroups.oomKilled(this.#group(name)),
+        oomKills: this.#cgroups.oomKills(this.#group(name)),
       };
       this.#ends.set(name, { token, ...end });
       this.#living.delete(token);

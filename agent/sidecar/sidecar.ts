@@ -306,7 +306,12 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     async seenCalls() {
       try {
         const answer = (await ask(socketPath, 'GET', '/calls')) as CallView[];
-        return answer.map((one) => ({ source: text(one.source), target: text(one.target), last_seen: number(one.last_seen) }));
+        return answer.map((one) => ({
+          source: text(one.source),
+          target: text(one.target),
+          last_seen: number(one.last_seen),
+          ...(one.denied === true && { denied: true }),
+        }));
       } catch {
         return undefined;
       }

@@ -256,11 +256,12 @@ describe('a caller without an identity', () => {
   });
 });
 
-it('the sidecar remembers the callers of a day, but none that it refused', async () => {
+it('the sidecar remembers the callers of a day, and marks those that it refused', async () => {
   await access('*', 'grpc', 'deny');
   await becomes('grpc', 'front', refusals.grpc);
   assert.equal(await call('grpc', 'ingress'), refusals.grpc);
-  const calls = mesh.agent.seenCalls().map(({ source, target }) => `${source} → ${target}`);
+  const calls = mesh.agent.seenCalls().map(({ denied, source, target }) => `${source} ${denied ? '↛' : '→'} ${target}`);
+  assert.ok(calls.includes('ingress ↛ grpc') && calls.includes('front ↛ tcp'), calls.join());
   assert.ok(calls.includes('front → grpc') && calls.includes('* → http1'), calls.join());
   assert.ok(!calls.includes('ingress → grpc'));
   assert.equal(new Set(calls).size, calls.length);

@@ -1,4 +1,4 @@
-// Remembers which services called the instances of this node, for suggested policies.
+// Remembers which services called the instances of this node, for suggested policies, and which ones tried, for `why`.
 // Guarantees: memory is bounded, whatever callers do: the longest unseen pair is forgotten first, and each after a day.
 import type { CallView } from '#model/sidecar-view.ts';
 import { dayMs, mostCalls } from '#plan/security/seen-calls.ts';
@@ -7,10 +7,10 @@ export class RecentCalls {
   /** The latest last. */
   readonly #calls = new Map<string, CallView>();
 
-  note(source: string, target: string, now: number): void {
-    const key = `${source}|${target}`;
+  note(source: string, target: string, now: number, denied = false): void {
+    const key = `${source}|${target}|${denied}`;
     this.#calls.delete(key);
-    this.#calls.set(key, { source, target, last_seen: now });
+    this.#calls.set(key, { source, target, last_seen: now, ...(denied && { denied }) });
     const [oldest] = this.#calls.keys();
     if (this.#calls.size > mostCalls && oldest !== undefined) this.#calls.delete(oldest);
   }

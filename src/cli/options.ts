@@ -1,5 +1,5 @@
 // Reads endpoints, cluster and credentials from flags, else from the environment, else from a configuration file.
-import { accessSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { checkConfig, type ClusterSection, readConfig } from '#platform/config.ts';
@@ -26,6 +26,8 @@ export interface Settings extends Partial<Omit<ClusterSection, 'endpoints' | 'en
   endpoints: string[];
   timeoutMs: number;
 }
+
+const machineConfigFile = '/etc/photoncloud/config.toml';
 
 type FileSettings = Partial<ClusterSection>;
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -59,6 +61,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
   };
   const overlaid = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const named: FileSettings = { ...fromFile, ...overlaid };
+  if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined) checkReadable(env);
   const isOwn = own !== undefined && named.endpoints === undefined && (named.cluster_id ?? own.cluster_id) === own.cluster_id;
   const merged: FileSettings = { endpoints: ['http://127.0.0.1:2379'], ...(isOwn && own), ...named };
   checkConfig({ cluster: merged }, 'flags and environment', validate);
@@ -80,7 +83,17 @@ export function clusterOf(settings: Settings): string {
 /** A file that the operator names must exist. Otherwise uses the first default file that exists. */
 function configFile(flags: GlobalFlags, env: Environment): string | undefined {
   const named = flags.config ?? env['PHOTONCLOUD_CONFIG'];
-  return named || [ownConfigFile(env), '/etc/photoncloud/config.toml'].find(exists);
+  if (named) return named;
+  if (accessError(ownConfigFile(env), constants.F_OK) === undefined) return ownConfigFile(env);
+  return accessError(machineConfigFile, constants.R_OK) === undefined ? machineConfigFile : undefined;
+}
+
+/** Throws if the machine may have a configuration that this user can't read. */
+function checkReadable(env: Environment): void {
+  if (accessError(machineConfigFile, constants.R_OK) !== 'EACCES') return;
+  throw new PhotonError('invalid_config', `no cluster is configured for this user, who can't read ${machineConfigFile}`, {
+    next: `Run the command with sudo, or ask an admin for access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
+  });
 }
 
 function ownConfigFile(env: Environment): string {
@@ -102,11 +115,11 @@ export function configFileFor(flags: GlobalFlags, env: Environment): string {
   return configFile(flags, env) ?? ownConfigFile(env);
 }
 
-function exists(file: string): boolean {
+function accessError(file: string, mode: number): string | undefined {
   try {
-    accessSync(file);
-    return true;
-  } catch {
-    return false;
+    accessSync(file, mode);
+    return undefined;
+  } catch (thrown) {
+    return (thrown as NodeJS.ErrnoException).code;
   }
 }

@@ -16,6 +16,7 @@ import { segmentsOf } from '#ops/apply/manifest.ts';
 import { clusterOf, resolveSettings } from './options.ts';
 import { progressOf } from '#ops/wait/rollout-progress.ts';
 import { renderData } from '#cli/output/result.ts';
+import { statusText } from './output/columns.ts';
 import { renderTable, visible } from './output/table.ts';
 import { mergeEdit } from '#ops/apply/edit.ts';
 import { runHere } from './testing/run.ts';
@@ -240,4 +241,17 @@ test('data in JSON and YAML has no characters that change a terminal, and is rea
     assert.doesNotMatch(text, /[^\P{Cc}\n]/u);
     assert.deepEqual(parse(text), value);
   }
+});
+
+test('a service is ok only if each desired instance is ready or completed', () => {
+  const textOf = (counts: Partial<ServiceStatus>): string => statusText({ ...ready, ...counts }).text;
+  assert.deepEqual(
+    [
+      { desired: 1, ready: 0 },
+      { desired: 3, ready: 1, completed: 1 },
+      { desired: 1, ready: 1 },
+      { desired: 0, ready: 0 },
+    ].map(textOf),
+    ['1 not ready', '1 not ready', 'ok', 'ok'],
+  );
 });

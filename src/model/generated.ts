@@ -2227,6 +2227,10 @@ export interface SeenCalls {
      * RFC 3339 date and time with zone.
      */
     last_seen: string;
+    /**
+     * The sidecar refused these calls. `why` and `status` show them; `policy suggest` does not.
+     */
+    denied?: boolean;
   }[];
 }
 /**

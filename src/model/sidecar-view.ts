@@ -61,4 +61,6 @@ export interface CallView {
   target: string;
   /** Unix time in milliseconds of its last connection; now if one is open. */
   last_seen: number;
+  /** The sidecar refused these calls. */
+  denied?: boolean;
 }

@@ -5,6 +5,7 @@ import { nearest } from '#model/validation/did-you-mean.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { isKnown } from '#plan/doctor/finding.ts';
+import { deniedCalls } from '#plan/why/denied-calls.ts';
 import type { Explanation, WhySubject } from '#plan/why/parts.ts';
 import { explain } from '#plan/why/why.ts';
 import type { OpContext } from './context.ts';
@@ -18,13 +19,14 @@ import { readSnapshot } from './records/snapshot.ts';
  * subject or if the cluster does not exist.
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
-  const [{ snapshot, events, leader }, access] = await Promise.all([
+  const [{ all, snapshot, events, leader }, access] = await Promise.all([
     readSnapshot(context),
     inspectStore(context, (store) => store.state()),
   ]);
   const storeFull = isKnown(access) && access.value.isFull;
   const subject = subjectOf(snapshot.tables, input.subject);
-  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull }, subject);
+  const denied = deniedCalls(all, snapshot.nowMs);
+  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied }, subject);
   if (explanation) return explanation;
   await checkExists(context);
   throw missing(snapshot.tables, subject);

@@ -255,7 +255,7 @@ export interface ObservedProcess {
   endedAt?: number;
   /** Known only to the agent that started the process, unless `keepExit` is set. */
   exitCode?: number;
-  oomKilled?: boolean;
+  oomKills?: number;
   spec: ProcessSpec;
 }
 

@@ -9,6 +9,7 @@ import { type AddressInfo, connect, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
+import { getCACertificates } from 'node:tls';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
@@ -396,4 +397,15 @@ test('the volumes of an image are those of its Linux configuration', async () =>
   const registry = await serve(({ url = '' }, response) => response.end(JSON.stringify(answers.get(url))));
   const volumes = await Promise.all(['1', '2', '3'].map((tag) => clientOf().configurationOf(`${registry}/app:${tag}`).then(volumesIn)));
   assert.deepEqual(volumes, [['/data', '/logs'], ['/data', '/logs'], []]);
+});
+
+test('a registry that answers TLS with plain HTTP gets no request, and the error says what to do', async () => {
+  const registry = await serve(withDigest(one));
+  // A CA of its own makes the client use TLS on loopback too.
+  mkdirSync(join(directory, 'certs.d', registry), { recursive: true });
+  writeFileSync(join(directory, 'certs.d', registry, 'ca.crt'), getCACertificates('bundled')[0] ?? '');
+  await assert.rejects(clientOf().digestOf(`${registry}/app:1`), {
+    message: /^the registry [\d.:]+ answers without TLS: to accept that, add it to insecure-registries in [^:]+$/,
+  });
+  assert.deepEqual(requests, []);
 });

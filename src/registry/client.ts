@@ -1,7 +1,8 @@
 // Asks registries about images, with the logins and CAs of this machine's Docker configuration.
 // Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login goes only to its
 // registry and to the token service that this registry names. No error contains a secret or a text of the registry. No
-// connection goes to a local address that the name of the image does not open.
+// connection goes to a local address that the name of the image does not open. Plain HTTP is used only on loopback, and for registries
+// that Docker's configuration calls insecure.
 import { createHash } from 'node:crypto';
 import { lookup } from 'node:dns';
 import { readdir, readFile } from 'node:fs/promises';
@@ -20,6 +21,7 @@ import {
   addressOf,
   challengeOf,
   isDigest,
+  isInsecure,
   isValidReference,
   manifestTypes,
   nextAddress,
@@ -42,6 +44,7 @@ export interface RegistryOptions {
   timeoutMs?: number;
 }
 
+const daemonFile = '/etc/docker/daemon.json';
 const largestAnswer = 4_000_000;
 /** Requests for one answer: redirects, and the one without a login. */
 const mostRequests = 6;
@@ -115,7 +118,13 @@ export class RegistryClient implements Registries {
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
     const { login } = await findLogin(registryOf(image), this.#configDirectory, abort.signal).finally(cancel);
-    return new Repository({ host, address, reference, login, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs });
+    const options = { host, address, reference, login, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs };
+    const repository = new Repository(options);
+    const mayUsePlain = own === '' && isInsecure(host, await readFile(daemonFile, 'utf8').catch(() => ''));
+    // As Docker does, it tries TLS first.
+    return mayUsePlain && (await repository.lacksTls())
+      ? new Repository({ ...options, address: new URL(`http://${host}/v2/`) })
+      : repository;
   }
 
   /** Certificates of the CAs that only this registry uses; empty if there are none. */
@@ -159,6 +168,17 @@ function agentFor(url: URL): Agent {
   return new Agent({ proxyEnv: isLoopbackRegistry(url.host) ? {} : process.env });
 }
 
+/** How OpenSSL reports an answer in another protocol. */
+const notTls = /wrong version number|packet length too long/;
+
+/** OpenSSL's own text helps no operator. */
+function connectionProblem({ message }: Error): string {
+  if (notTls.test(message))
+    return `answers without TLS: to accept that, add it to insecure-registries in ${daemonFile} on the machines of controllers and nodes`;
+  const [, reason] = /:SSL routines:[^:]*:([^:]+)/.exec(message) ?? [];
+  return reason === undefined ? `is unreachable: ${message}` : `failed the TLS handshake: ${reason}`;
+}
+
 const localAddress = 'it leads to a loopback or link-local address';
 
 /** A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL itself has another. */
@@ -195,6 +215,17 @@ class Repository {
 
   constructor(options: RepositoryOptions) {
     this.#options = options;
+  }
+
+  /** Whether the registry answers TLS with something else, or its port is closed. */
+  async lacksTls(): Promise<boolean> {
+    try {
+      await this.#send(this.#options.address, 'HEAD', {});
+      return false;
+    } catch (thrown) {
+      const { code, message } = (thrown as Error).cause as NodeJS.ErrnoException;
+      return code === 'ECONNREFUSED' || notTls.test(message);
+    }
   }
 
   /** Rejects unless the answer has status 200; with `not_found` for 404. */
@@ -271,9 +302,12 @@ class Repository {
       const tls = url.protocol === 'https:' && { secureContext: context(), agent: agentFor(url) };
       return await exchange({ ...urlToHttpOptions(url), method, headers, lookup: checkedLookup(host, url), ...tls }, bounds, body);
     } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException;
-      if (code !== 'ETIMEDOUT') throw this.problem(`is unreachable: ${message}`);
-      throw this.problem(`did not answer within ${timeoutMs / 1000} s`, 'timeout');
+      const cause = error as NodeJS.ErrnoException;
+      const [code, problem] =
+        cause.code === 'ETIMEDOUT'
+          ? (['timeout', `did not answer within ${timeoutMs / 1000} s`] as const)
+          : (['image_missing', connectionProblem(cause)] as const);
+      throw new PhotonError(code, `the registry ${host} ${problem}`, { cause });
     }
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isTagged, referenceOf, registryHostOf } from '#plan/shared/image.ts';
-import { addressOf, challengeOf, isValidReference, nextAddress, tokenIn } from './protocol.ts';
+import { addressOf, isInsecure, challengeOf, isValidReference, nextAddress, tokenIn } from './protocol.ts';
 
 const digest = `sha256:${'0'.repeat(64)}`;
 
@@ -61,6 +61,8 @@ test('no answer leads from TLS to plain HTTP, or from loopback to plain HTTP els
     [local, 'http://127.0.0.1:5001/x', 'http://127.0.0.1:5001/x'],
     [local, 'https://auth.example/', 'https://auth.example/'],
     [local, 'http://hub.example/x', undefined],
+    [new URL('http://lab.example/v2/'), '/token', 'http://lab.example/token'],
+    [new URL('http://lab.example/v2/'), 'http://lab.example:81/token', undefined],
   ] as const)
     assert.equal(nextAddress(from, to)?.href, address, String(to));
 });
@@ -75,4 +77,14 @@ test('challenges and tokens are read from any text', () => {
   assert.equal(tokenIn('{"token":"a.b"}'), 'a.b');
   assert.equal(tokenIn('{"access_token":"a.b"}'), 'a.b');
   for (const text of ['', '[]', 'null', '{"token":1}', '{"token":"a\\r\\nb: c"}', '{"token":""}']) assert.equal(tokenIn(text), undefined);
+});
+
+test("a registry is insecure only if Docker's configuration names it, or a subnet with the address in its name", () => {
+  const text = JSON.stringify({ 'insecure-registries': ['lab.example:5000', 'http://old.example', '10.1.0.0/16', 7] });
+  const hosts = ['lab.example:5000', 'lab.example', 'old.example', '10.1.2.3:5000', '10.2.0.1', '10.1.2.3.example', 'docker.io'];
+  assert.deepEqual(
+    hosts.filter((host) => isInsecure(host, text)),
+    ['lab.example:5000', 'old.example', '10.1.2.3:5000'],
+  );
+  for (const other of ['', '{}', '{"insecure-registries":"lab.example"}']) assert.equal(isInsecure('lab.example', other), false);
 });

@@ -1,7 +1,9 @@
 // What a registry's answers mean (OCI distribution API, Docker token authentication). Pure.
-// Guarantees: any text may be passed. Nothing that a registry answers leads from TLS to plain HTTP, except on loopback.
+// Guarantees: any text may be passed. No redirect or token service leads from TLS to plain HTTP, or from plain HTTP to another host
+// without TLS, except on loopback.
 import { isLoopbackRegistry } from '#plan/access/registry-addresses.ts';
 import { hubHost, type ImageReference } from '#plan/shared/image.ts';
+import { overlaps, parseSubnet } from '#plan/shared/subnet.ts';
 
 /** The manifests that engines run: lists for several platforms, and those of one. */
 export const manifestTypes: readonly string[] = [
@@ -28,10 +30,21 @@ export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
   return URL.parse(`${scheme}://${host === hubHost ? `registry-1.${hubHost}` : host}/v2/`) ?? undefined;
 }
 
+/** Whether `insecure-registries` in the text of Docker's daemon.json has the host. A subnet has only IPv4 addresses: DNS must not decide. */
+export function isInsecure(host: string, daemonJson: string): boolean {
+  const listed: unknown = parsedObject(daemonJson)?.['insecure-registries'];
+  const own = parseSubnet(`${host.replace(/:\d+$/, '')}/32`);
+  return (Array.isArray(listed) ? listed : []).map(String).some((entry) => {
+    const subnet = parseSubnet(entry);
+    return subnet ? own !== undefined && overlaps(subnet, own) : entry.replace(/^https?:\/\//, '') === host;
+  });
+}
+
 /** Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe. */
 export function nextAddress(from: URL, address: string | undefined): URL | undefined {
   const to = address === undefined ? null : URL.parse(address, from.href);
-  const isSafe = to?.protocol === 'https:' || (to?.protocol === 'http:' && from.protocol === 'http:' && isLoopbackRegistry(to.host));
+  const staysPlain = to?.protocol === 'http:' && from.protocol === 'http:' && (to.host === from.host || isLoopbackRegistry(to.host));
+  const isSafe = to?.protocol === 'https:' || staysPlain;
   return to && isSafe ? to : undefined;
 }
 

@@ -141,6 +141,8 @@ class DockerEngine implements ContainerEngine {
   readonly #changing = new Set<string>();
   /** Stopped containers about which the engine does not answer, as during a start that never ends. */
   readonly #stuck = new Set<string>();
+  /** Kills for lack of memory in each container, since its last start. */
+  readonly #oomKills = new Map<string, number>();
   /** Counts possible changes, so that an answer from before a change is not cached after it. */
   #changes = 0;
   #live = false;
@@ -207,6 +209,7 @@ class DockerEngine implements ContainerEngine {
     await Promise.all(Array.from({ length: Math.min(inspectAtOnce, queue.length) }, worker));
     const alive = new Set(listed.map((container) => container.Id));
     for (const known of this.#remembered.keys()) if (!alive.has(known)) this.#remembered.delete(known);
+    for (const known of this.#oomKills.keys()) if (!alive.has(known)) this.#oomKills.delete(known);
     for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
     for (const known of this.#last.keys()) if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
     return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
@@ -256,7 +259,7 @@ class DockerEngine implements ContainerEngine {
     const before = this.#changes;
     const found = await this.#inspect(id);
     if (!found) return undefined;
-    const unit = unitOf(found, found.State.Running ? await host() : []);
+    const unit = unitOf(found, found.State.Running ? await host() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
     if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit });
@@ -420,6 +423,7 @@ class DockerEngine implements ContainerEngine {
   async #start(found: Docker.ContainerInspectInfo): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
+    this.#oomKills.delete(found.Id);
     try {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {
@@ -559,6 +563,7 @@ class DockerEngine implements ContainerEngine {
         else this.#forgetAll();
         for (const tell of this.#subscribers) tell(instance);
       },
+      onOomKill: (id) => this.#oomKills.set(id, (this.#oomKills.get(id) ?? 0) + 1),
       onLive: (live) => {
         if (live) this.#live = true;
         else this.#stopCaching();

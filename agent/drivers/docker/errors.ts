@@ -117,6 +117,8 @@ export function pullProblem(words: string): string {
 
 /** The operator's next step after a failed pull, from the engine's message. */
 export function pullAdvice(words: string): string {
+  if (/HTTP response to HTTPS client/i.test(words))
+    return 'Give the registry a certificate, or add it to insecure-registries in /etc/docker/daemon.json and reload Docker';
   const isUnreached = /no such host|connection refused|no route to host|network is unreachable|timeout|deadline exceeded/i.test(words);
   return isUnreached ? 'Check that the node reaches the registry; the agent retries the pull' : nextStep('image_missing');
 }

@@ -18,6 +18,8 @@ export interface EventOptions {
   clock: Clock;
   log: Log;
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
+  /** Called once for each kill for lack of memory, before `onChange`. */
+  onOomKill: (containerId: string) => void;
   /** Whether a stream is connected. Without one, the caller must not cache anything. */
   onLive: (live: boolean) => void;
 }
@@ -56,6 +58,8 @@ export class DockerEvents {
   #failures = 0;
   /** Time of the last event in seconds on the engine's clock: the next stream starts there. */
   #since: number | undefined;
+  /** Time of the last `oom` in ns: the next stream repeats the events of a second. */
+  #oomAt = 0;
   #timers: Timer[] = [];
 
   constructor(options: EventOptions) {
@@ -156,6 +160,10 @@ export class DockerEvents {
     }
     if (event.time !== undefined) this.#since = event.time;
     const action = event.Action?.split(':')[0] ?? '';
+    if (action === 'oom' && event.Actor?.ID !== undefined && (event.timeNano ?? 0) > this.#oomAt) {
+      this.#oomAt = event.timeNano ?? 0;
+      this.#options.onOomKill(event.Actor.ID);
+    }
     if (relevant.has(action)) this.#options.onChange(event.Actor?.Attributes?.[labelNames.instance], event.Actor?.ID);
   }
 }

@@ -1,6 +1,7 @@
 // The output of real containers, as readers of the agent's API get it.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { appendFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import Docker from 'dockerode';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/servers/dockerd.ts';
@@ -111,4 +112,28 @@ test('a reader continues after a line, gets the last lines, and the beginning of
   assert.deepEqual(textOf(await collect('web-1', { after: all[0].at })).slice(0, 2), ['two', 'three']);
   assert.deepEqual(textOf(await collect('web-1', { tail: 1 })), ['last']);
   await one.remove({ force: true });
+});
+
+test('after null bytes in the file, as a power cut leaves them, a reader gets a mark and the later lines', async () => {
+  const one = await container(
+    'cut-0',
+    'n=$(/busybox cat /n 2>/dev/null); echo $((n+1)) >/n; set -- "1 2" "3 5" "6 6"; shift $((n)); /busybox seq $1',
+  );
+  await one.wait();
+  // Docker 20.10 tries again after each 512 bytes, and may hit the start of a line. The file stays smaller.
+  appendFileSync((await one.inspect()).LogPath, Buffer.alloc(16));
+  await one.start();
+  await one.wait();
+  const shown = (items: readonly LogItem[]): string => items.map((item) => ('text' in item ? item.text : Object.keys(item))).join(' ');
+  // The first line after the null bytes begins with them.
+  assert.equal(shown(await collect('cut-0', {})), '1 2 dropped 4 5');
+  assert.equal(shown(await collect('cut-0', { tail: 4 })), '2 dropped 4 5');
+  assert.equal(shown(await collect('cut-0', { tail: 2 })), '4 5');
+  const found: LogItem[] = [];
+  const following = collect('cut-0', { follow: true, tail: 0 }, found);
+  await waitFor('the end of the old output', () => found.some((item) => 'live' in item));
+  await one.start();
+  await waitFor('the new line', () => textOf(found).includes('6'));
+  await one.remove({ force: true });
+  assert.equal(shown(await following), 'live 6');
 });

@@ -1,6 +1,6 @@
 // The output of this node's containers, from the engine's own logs.
 // Guarantees: a reader that is slow affects neither the container nor other readers. After a lost connection, and when the container starts
-// again, a follower continues after the last line.
+// again, a follower continues after the last line. If the engine stops at a damaged part of its file, the reader gets a mark and the rest.
 import type Docker from 'dockerode';
 import type { Clock } from '#platform/ports.ts';
 import { containerName } from '#model/unit-names.ts';
@@ -23,6 +23,8 @@ export interface DockerLogsOptions {
 const againMs = 500;
 /** The position of the last line can depend on the lines before it. */
 const lastLines = 100;
+/** More than the files of a container have. */
+const mostLines = 2 ** 24;
 
 export class DockerLogs {
   readonly #options: DockerLogsOptions;
@@ -42,30 +44,76 @@ export class DockerLogs {
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     const { follow, sinceMs, tail } = query;
     const start = sinceMs === undefined ? undefined : positionOf(sinceMs);
-    let at = tail === 0 ? await this.#lastPosition(container, start, signal) : query.after;
+    let at = tail === 0 ? await this.#endOf(container, start, signal) : query.after;
     let atBefore: string | undefined;
-    for (let turn = 0; !signal.aborted; turn++) {
-      const isFirst = turn === 0;
+    /** If the file is damaged: how many lines at its end the engine can read. */
+    let readable: number | undefined;
+    for (let isFirst = true; !signal.aborted; ) {
+      const last = await this.#lastPosition(container, start, 1, signal);
+      if (readable !== undefined && last !== undefined) readable = await this.#readableLines(container, last, readable, signal);
       // Only once for each position: an exited container is asked twice a second.
       const since = at === undefined ? start : at === atBefore ? at : sinceFor(at);
-      const options = { since, follow: !isFirst, ...(isFirst && tail !== undefined && { tail }) };
+      const count = readable ?? (isFirst ? tail : undefined);
       atBefore = at;
-      for await (const lines of this.#lines(container, options, signal)) {
+      let hasLines = false;
+      for await (const lines of this.#lines(container, { since, follow: !isFirst, ...(count !== undefined && { tail: count }) }, signal)) {
+        hasLines ||= lines.length > 0;
         // The engine returns the last known lines again.
         const fresh = lines.filter((line) => at === undefined || line.at > at);
         at = fresh.at(-1)?.at ?? at;
         if (fresh.length > 0) yield fresh;
       }
+      // After a power cut the file can have null bytes. The engine stops there or skips to the end, mostly without an error.
+      const isShort = (at ?? '') < (last ?? '');
+      if (readable === undefined && (isShort || (isFirst && follow)) && (await this.#isDamaged(container, last, signal))) {
+        readable = 1;
+        // Otherwise the damage precedes the requested lines.
+        if (isShort && (hasLines || since === undefined)) yield [{ dropped: true }];
+        continue;
+      }
       if (!follow || (!isFirst && !(await this.#hasLogs(container)))) return;
       if (isFirst) yield [{ live: true }];
       else await this.#options.clock.sleep(againMs, signal).catch(() => undefined);
+      isFirst = false;
     }
   }
 
-  async #lastPosition(container: Docker.Container, since: string | undefined, signal: AbortSignal): Promise<string | undefined> {
+  /** The position after all present lines. */
+  async #endOf(container: Docker.Container, since: string | undefined, signal: AbortSignal): Promise<string | undefined> {
+    const ends = [await this.#lastPosition(container, since, lastLines, signal), await this.#lastPosition(container, since, 1, signal)];
+    return ends
+      .filter((one) => one !== undefined)
+      .sort()
+      .at(-1);
+  }
+
+  async #lastPosition(
+    container: Docker.Container,
+    since: string | undefined,
+    tail: number,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
     let at: string | undefined;
-    for await (const lines of this.#lines(container, { since, follow: false, tail: lastLines }, signal)) at = lines.at(-1)?.at ?? at;
+    for await (const lines of this.#lines(container, { since, follow: false, tail }, signal)) at = lines.at(-1)?.at ?? at;
     return at;
+  }
+
+  /** Whether the engine gets from the start of the last `tail` lines to the line at `last`. It skips earlier lines without reading them. */
+  async #reaches(container: Docker.Container, last: string | undefined, tail: number, signal: AbortSignal): Promise<boolean> {
+    return (await this.#lastPosition(container, last, tail, signal)) !== undefined;
+  }
+
+  /** A follower also misses lines if it loses its connection, or if the container is removed. */
+  async #isDamaged(container: Docker.Container, last: string | undefined, signal: AbortSignal): Promise<boolean> {
+    return !(await this.#reaches(container, last, mostLines, signal)) && this.#reaches(container, last, 1, signal);
+  }
+
+  /** The number of lines after the last damage, of which there are at least `known`. */
+  async #readableLines(container: Docker.Container, last: string, known: number, signal: AbortSignal): Promise<number> {
+    let [count, step] = [known, 1];
+    for (; count < mostLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;
+    for (step /= 2; step >= 1; step /= 2) if (await this.#reaches(container, last, count + step, signal)) count += step;
+    return count;
   }
 
   async *#lines(

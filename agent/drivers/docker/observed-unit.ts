@@ -46,8 +46,8 @@ function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: num
   return { output: Output, ...(Date.parse(End) - Date.parse(Start) >= timeoutMs && { timeoutMs }) };
 }
 
-/** `host`: subnets of this machine. */
-export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[]): Unit {
+/** `host`: subnets of this machine. `oomKills`: from the engine's events, as its description has no count. */
+export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[], oomKills = 0): Unit {
   const state = states[found.State.Status] ?? 'exited';
   // The agent fixes an address only on bridges that this machine has.
   const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
@@ -65,7 +65,8 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     // The engine reports "never" as a date in year 1.
     ...(startedAt > 0 ? { startedAt } : {}),
     ...(state === 'exited' && endedAt > 0 ? { endedAt } : {}),
-    ...(state === 'exited' ? { exitCode: found.State.ExitCode, oomKilled: found.State.OOMKilled } : {}),
+    ...(state === 'exited' ? { exitCode: found.State.ExitCode, oomKills: Math.max(oomKills, found.State.OOMKilled ? 1 : 0) } : {}),
+    ...(state === 'running' && oomKills > 0 && { oomKills }),
     ...(found.State.Error ? { error: found.State.Error } : {}),
     ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),
     ...(address === undefined ? {} : { address }),

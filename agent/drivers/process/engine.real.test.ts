@@ -25,7 +25,7 @@ test('limits and user apply from the first instruction', async (t) => {
   const exited = await waitFor('the limit to strike', async () =>
     (await starter.list()).find((process) => process.name === 'limited' && process.state === 'exited'),
   );
-  assert.equal(exited.oomKilled, true);
+  assert.ok(exited.oomKills);
   const log = readFileSync(join(dataDir, 'processes', 'limited.log'), 'utf8');
   assert.match(log, /^65534\n/);
   assert.doesNotMatch(log, /200000000/);

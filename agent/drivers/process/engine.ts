@@ -181,14 +181,15 @@ class ProcessEngine implements Engine {
     const { labels, process } = stored;
     const error = this.#errors.get(labels.instance);
     if (!process) return { id: idOf(stored), labels, state: 'created', ...(error === undefined ? {} : { error }) };
-    const { state, startedAt, endedAt, exitCode, oomKilled, pid, spec } = process;
+    const { state, startedAt, endedAt, exitCode, oomKills, pid, spec } = process;
     return {
       id: idOf(stored),
       labels,
       state,
       startedAt,
       ...(spec.uid === undefined ? {} : { uid: spec.uid }),
-      ...(state === 'running' ? { pid } : { oomKilled: oomKilled ?? false }),
+      ...(state === 'running' && { pid }),
+      ...(oomKills !== undefined && { oomKills }),
       ...(endedAt === undefined ? {} : { endedAt }),
       ...(exitCode === undefined ? {} : { exitCode }),
       ...(error === undefined ? {} : { error }),

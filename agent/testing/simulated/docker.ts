@@ -260,7 +260,7 @@ export class SimulatedDocker {
     const now = this.#host.clock.now();
     delete unit.exitCode;
     delete unit.endedAt;
-    delete unit.oomKilled;
+    delete unit.oomKills;
     delete unit.error;
     Object.assign(unit, { state: 'running', startedAt: now, pid: this.#pids++ });
     this.#host.starts.push({ instance: unit.labels.instance, atMs: this.#host.clock.monotonic() });
@@ -269,7 +269,7 @@ export class SimulatedDocker {
     container.healthyAt = now + (behaviour.healthyAfterMs ?? 0);
     if (behaviour.exitAfterMs !== undefined) {
       container.timer = this.#host.clock.after(behaviour.exitAfterMs, () =>
-        this.#exited(container, behaviour.exitCode ?? 1, behaviour.oomKilled ?? false),
+        this.#exited(container, behaviour.exitCode ?? 1, behaviour.oomKills),
       );
     }
     if (spec.check?.command || this.checkedImages.has(spec.image ?? '')) {
@@ -313,7 +313,7 @@ export class SimulatedDocker {
     if (this.hasBridges) unit.address = address;
   }
 
-  #exited(container: Container, exitCode: number, oomKilled = false): void {
+  #exited(container: Container, exitCode: number, oomKills = 0): void {
     container.timer?.cancel();
     container.timer = undefined;
     container.check?.cancel();
@@ -323,7 +323,7 @@ export class SimulatedDocker {
     delete unit.pid;
     if (container.spec.address === undefined) delete unit.address;
     container.output += `ends with ${exitCode}\n`;
-    Object.assign(unit, { state: 'exited', exitCode, oomKilled, endedAt: this.#host.clock.now() });
+    Object.assign(unit, { state: 'exited', exitCode, oomKills, endedAt: this.#host.clock.now() });
     this.#changed(unit);
   }
 

@@ -12,7 +12,7 @@ export interface AppBehaviour {
   /** When it exits by itself. */
   exitAfterMs?: number;
   exitCode?: number;
-  oomKilled?: boolean;
+  oomKills?: number;
   /** Only SIGKILL ends it. */
   ignoresSignals?: boolean;
 }

@@ -127,7 +127,7 @@ export class SimulatedProcesses {
     this.#host.starts.push({ instance, atMs: this.#host.clock.monotonic() });
     if (behaviour.exitAfterMs !== undefined) {
       process.timer = this.#host.clock.after(behaviour.exitAfterMs, () =>
-        this.#exited(process, behaviour.exitCode ?? 1, behaviour.oomKilled),
+        this.#exited(process, behaviour.exitCode ?? 1, behaviour.oomKills),
       );
     }
     this.#changed(spec.name);
@@ -143,12 +143,12 @@ export class SimulatedProcesses {
     return this.#seenBy(process, life);
   }
 
-  #exited(process: Process, exitCode: number, oomKilled = false): void {
+  #exited(process: Process, exitCode: number, oomKills = 0): void {
     process.timer?.cancel();
     process.timer = undefined;
     if (process.observed.state !== 'running') return;
     process.output += `ends with ${exitCode}\n`;
-    Object.assign(process.observed, { state: 'exited', exitCode, oomKilled, endedAt: this.#host.clock.now() });
+    Object.assign(process.observed, { state: 'exited', exitCode, oomKills, endedAt: this.#host.clock.now() });
     this.#changed(process.observed.name);
   }
 

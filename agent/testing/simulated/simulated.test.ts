@@ -177,7 +177,7 @@ describe('simulated machine', () => {
     await assert.rejects(docker.images.ensure('demo:1', image), code('disk_full'));
     host.docker.diskFull = false;
     const { digest } = await docker.images.ensure('demo:1', image);
-    host.behaviour = () => ({ healthyAfterMs: 2_000, exitAfterMs: 10_000, exitCode: 3, oomKilled: true });
+    host.behaviour = () => ({ healthyAfterMs: 2_000, exitAfterMs: 10_000, exitCode: 3, oomKills: 1 });
     const id = await docker.create({ ...specOf('node-1', 'a'), image: digest });
     const target = { type: 'http', addr: '127.0.0.1', port: 20_000, path: '/healthz', timeoutMs: 1_000 } as const;
     assert.deepEqual(await prober.probe(target), { ok: false, reason: 'connection refused' });
@@ -189,7 +189,7 @@ describe('simulated machine', () => {
     assert.equal((await prober.probe(target)).ok, false);
     await clock.advance(8_000);
     const [exited] = await docker.list();
-    assert.deepEqual([exited?.state, exited?.exitCode, exited?.oomKilled], ['exited', 3, true]);
+    assert.deepEqual([exited?.state, exited?.exitCode, exited?.oomKills], ['exited', 3, 1]);
     await docker.start(id);
     const { bootId } = host;
     host.reboot();

@@ -121,6 +121,8 @@ export function statusText(status: t.ServiceStatus | undefined): Cell {
   const [blocked] = status.blocked;
   if (blocked) return { text: `${blocked.reason}: ${blocked.message}`, tone: 'warn' };
   if (status.rollout && status.rollout.state !== 'complete') return stateCell(status.rollout.state);
+  const missing = status.desired - status.ready - (status.completed ?? 0);
+  if (missing > 0) return { text: `${missing} not ready`, tone: 'warn' };
   return { text: status.completed ? `${status.completed} completed` : 'ok', tone: 'good' };
 }
 

@@ -87,6 +87,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   invalid_record: ({ edit }) => `fix the record: ${edit}; until then nothing that it describes is changed`,
   unknown_field: ({ edit }) => `remove the field, or correct its name: ${edit}`,
   unknown_key: 'delete the key with etcdctl, unless another program uses it',
+  call_denied: (_, { source, target }) =>
+    `if ${source} should call ${target}, apply an MTLSPolicy with source_service: ${source}, target_service: ${target} and access: allow; otherwise one with access: deny`,
   machine_waiting: 'list them with photoncloud-ctl node list --pending',
   addresses_used_up: `set a larger service_range: ${editMeta}; all services get new addresses`,
   in_service_range: `set service_range to a network that no machine uses: ${editMeta}`,
@@ -126,7 +128,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   ungranted_writer: 'nothing: that instance is stopping',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
-  waiting_for_dependency: 'see why the other service is not ready, or remove it from `after` or `after_started`',
+  waiting_for_dependency: (_, { services: [first = 'SERVICE'] = [] }: { services?: readonly string[] }) =>
+    `see why ${first} is not ready: photoncloud-ctl why service/${first}`,
   dependency_cycle: 'remove one of the services from `after`',
   no_ingress: ({ edit }) =>
     `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,

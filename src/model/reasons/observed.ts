@@ -20,6 +20,10 @@ export const observedReasons = {
     { machines: 'number' },
     ({ machines }) => `${machines} ${machines === 1 ? 'machine' : 'machines'} asked to join without a token`,
   ),
+  call_denied: row(
+    { source: 'text', target: 'text', node: 'text' },
+    ({ source, target, node }) => `node ${node} has refused calls from ${source} to ${target}: no policy allows them`,
+  ),
   no_ingress: row({ host: 'text', path: 'text' }, ({ host, path }) => `no node serves ${host}${path}`),
   /** `problem`: what keeps the node from serving the route. */
   routes_pending: row(

@@ -1,7 +1,7 @@
 // Recognizes values in the notation of Docker, compose or Kubernetes, and suggests the notation of this project.
 // Guarantees: a suggested value is valid for its field.
 
-const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
+const units: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
 const seconds: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400 };
 
 /** Names of service fields in other tools, with the path of the same field here. */
@@ -27,7 +27,7 @@ type Rewrite = (text: string) => unknown;
 
 /** Rewrite rules by the end of the field's path. */
 const rewritesByPath: readonly [RegExp, Rewrite][] = [
-  [/_bytes$/, (text) => scaled(/^(\d+(?:\.\d+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text), units)],
+  [/_bytes$/, (text) => scaled(/^(\d+(?:\.\d+)?) ?(?:([kmgt])i?)?b?$/i.exec(text), units)],
   [
     /_millicores$/,
     (text) => (text.endsWith('m') ? scaled(/^(\d+)m$/.exec(text), units) : scaled(/^(\d+(?:\.\d+)?)$/.exec(text), { '': 1000 })),

@@ -408,6 +408,8 @@ test('a value in the notation of another tool is refused with a suggestion that 
     ['ports.http', '8080', /write 8080, the port that the app listens on$/, 8080],
     ['resources.memory_bytes', '512m', /write 536870912$/, 536_870_912],
     ['resources.memory_bytes', '1.5GiB', /write 1610612736$/, 1_610_612_736],
+    ['resources.memory_bytes', '256Mi', /write 268435456$/, 268_435_456],
+    ['resources.memory_bytes', '1.5GiB', /write 1610612736$/, 1_610_612_736],
     ['resources.cpu_millicores', '0.5', /write 500$/, 500],
     ['resources.cpu_millicores', '250m', /write 250$/, 250],
     ['health.interval_s', '30s', /write 30$/, 30],

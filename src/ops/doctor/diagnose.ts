@@ -44,7 +44,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const people = inspectStore(context, (store) => store.people(context.operator));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(() => recordsOf(context, kind, ids, broken));
-  const [meta, format, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
+  const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
     known(() => recordOf(context, 'cluster')),
     known(async () => formatOf(await readOne(context, 'cluster', []))),
     known(() => recordOf(context, 'ca')),
@@ -61,7 +61,11 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const assigned = isKnown(assignments)
     ? { value: new Set(assignments.value.map(({ node_id: node, service }) => `${node}/${service}`)) }
     : assignments;
-  const records = { meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
+  // Likewise only its own record.
+  const own = isKnown(allNodes) || nodeId === undefined ? undefined : await known(() => recordOf(context, 'node', nodeId));
+  const isNode = own !== undefined && isKnown(own);
+  const nodes = isNode ? { value: own.value ? [own.value] : [] } : allNodes;
+  const records = { isNode, meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
   return { ...records, format: isKnown(format) ? format.value : undefined, access: await access, people: await people };
 }
 
@@ -76,12 +80,12 @@ async function recordsOf<K extends Kind>(
   return found.flatMap((one) => (one.ok ? [one.entry.record as RecordByKind[K]] : []));
 }
 
-async function recordOf<K extends Kind>(context: OpContext, kind: K): Promise<RecordByKind[K] | undefined> {
-  const found = await readOne(context, kind, []);
+async function recordOf<K extends Kind>(context: OpContext, kind: K, ...ids: string[]): Promise<RecordByKind[K] | undefined> {
+  const found = await readOne(context, kind, ids);
   if (found && !found.ok)
     throw new PhotonError('invalid_record', 'the record is invalid', {
       where: found.invalid.key,
-      next: adviceOn('invalid_record', { edit: editCommand(kind) }),
+      next: adviceOn('invalid_record', { edit: editCommand(kind, ...ids) }),
     });
   return found?.entry.record as RecordByKind[K] | undefined;
 }

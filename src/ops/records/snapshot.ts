@@ -1,6 +1,6 @@
 // Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
 import { cronSchedules } from '#platform/time/cron.ts';
-import { type Entry, parseEntry } from '#model/entry.ts';
+import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
 import { type ClusterSnapshot, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
@@ -12,18 +12,18 @@ export async function readSnapshot({
   clock,
   clusterId,
   store,
-}: OpContext): Promise<{ snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
+}: OpContext): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
   const { kvs, revision } = await store.list(clusterPrefix(clusterId));
   const tables = emptyTables(clusterId);
   const events: Entry<Event>[] = [];
-  for (const kv of kvs) {
-    const parsed = parseEntry(clusterId, kv);
-    if (parsed?.ok && parsed.kind === 'event') events.push(parsed.entry);
-    else if (parsed) putParsed(tables, parsed);
+  const all = kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []);
+  for (const parsed of all) {
+    if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
+    else putParsed(tables, parsed);
   }
   const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
   const snapshot = { revision, nowMs, monotonicMs, nonce: 'why', newUid: 'preview0', schedules: cronSchedules, tables, memory };
-  return { snapshot, events, leader: leader?.value };
+  return { all, snapshot, events, leader: leader?.value };
 }

@@ -24,7 +24,7 @@ interface Held {
 
 /** Checks the certificates of this machine's agent, if it has one, and those that other nodes hold. */
 export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
-  const others = heldElsewhere(store, agent?.nodeId);
+  const others = store.isNode ? { value: [] } : heldElsewhere(store, agent?.nodeId);
   const held = [...(agent ? heldHere(agent) : []), ...(isKnown(others) ? others.value : [])];
   const elsewhere = isKnown(others) ? [] : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
   const revoked = troublesOf(store.revoked, (records) => revocationTroubles(held, records, nowMs));

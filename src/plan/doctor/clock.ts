@@ -40,6 +40,8 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
           .map(({ message }): Trouble => ({ result: 'warn', message: `node/${id}: ${message}`, advice: adviceOn('clock_off') })),
       )
     : [];
+  // A node has no other heartbeats to compare with.
+  if (store.isNode) return checkFindings('clock', others, 0, '');
   return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');
 }
 

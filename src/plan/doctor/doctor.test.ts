@@ -124,6 +124,19 @@ const set = <T>(fact: Known<T>, value: T | { unknown: string; next: string }): v
   void Object.assign(fact, typeof value === 'object' && value !== null && 'unknown' in value ? { value: undefined, ...value } : { value });
 
 describe('doctor', () => {
+  test("with the rights of a node, one warning replaces the checks that need more, and the node's own problems stay", () => {
+    const facts = well();
+    const own: Node = { node_id: 'node-1', ip: '10.0.0.1' };
+    const hidden = { alive: denied, issued: denied, nodeCertificates: denied, people: denied };
+    const resultsWith = (node: Node): string[] =>
+      diagnose({ ...facts, store: { ...facts.store, ...hidden, isNode: true, nodes: { value: [node] } } }, topics)
+        .filter(({ check, result }) => result !== 'pass' || ['clock', 'certificate_record', 'expiry'].includes(check))
+        .map(({ check, result }) => `${result} ${check}`);
+    assert.deepEqual(resultsWith(own), ['pass expiry', 'warn cluster']);
+    const conditions = [{ type: 'clock_off', reason: 'ahead', message: 'its clock is ahead', since: at(0) }];
+    assert.deepEqual(resultsWith({ ...own, conditions }), ['pass expiry', 'warn clock', 'warn cluster']);
+  });
+
   test('if all is well, each check reports it once, without advice', () => {
     const findings = diagnose(well(), topics);
     assert.deepEqual(

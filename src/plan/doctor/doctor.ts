@@ -5,7 +5,7 @@ import { reasonOf } from '#model/reasons.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkSecrets } from './key-files.ts';
-import { checkFindings, type Finding, isKnown, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkMachine, checkNames } from './machine.ts';
@@ -18,6 +18,12 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
   cert: checkCertificates,
   store: ({ store }) => checkStore(store),
   machine: checkHost,
+};
+
+/** Replaces the checks for which a node has no rights. */
+const beyondNode = {
+  unknown: 'a node may not read other nodes, the records of certificates, or people',
+  next: 'nothing on this machine; to check those, run photoncloud-ctl doctor as an operator',
 };
 
 /** The findings of the topics. A check whose facts are unknown never passes. */
@@ -33,6 +39,7 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
     ),
     ...checkFindings('records', broken, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
+    ...checkFindings('cluster', store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [], 0, ''),
   ];
 }
 

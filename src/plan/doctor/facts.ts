@@ -98,6 +98,8 @@ export interface StoreFacts {
   people: Known<readonly StorePerson[]>;
   /** Whether the store refuses all clients except root and processes of its own user. */
   isOwn: boolean;
+  /** The client has only the rights of this machine's node: `nodes` has only that one. */
+  isNode?: boolean;
   /** Keys of unreadable records. */
   broken: readonly string[];
 }

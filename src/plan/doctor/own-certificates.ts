@@ -25,6 +25,7 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const { holders, nodeId, roots } = agent;
   const owned = ownedCertificates(agent);
   const ofServices = owned.filter(({ holder }) => holder.kind === 'service');
+  const recorded = store.isNode ? [] : owned;
   const unassigned = troublesOf(ofServices.length === 0 ? { value: new Set<string>() } : store.assigned, (assigned) =>
     ofServices
       .filter(({ holder }) => !assigned.has(`${nodeId}/${holder.name}`))
@@ -46,8 +47,8 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
     ...checkFindings('assignment', unassigned, ofServices.length, 'services with a certificate here are assigned to this node'),
     ...checkFindings(
       'certificate_record',
-      owned.map((one) => recordTrouble(store, agent, one)),
-      owned.length,
+      recorded.map((one) => recordTrouble(store, agent, one)),
+      recorded.length,
       'each certificate is the latest one in the store',
     ),
   ];

@@ -24,13 +24,13 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
 }
 
-function checkUse({ access, nodes, people, isOwn }: StoreFacts): Finding[] {
+function checkUse({ access, nodes, people, isOwn, isNode }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
   return [
     ...checkSpace(name, access.value, nodes),
     ...checkAccess(name, access.value, isOwn),
-    ...(access.value.isOn ? checkPeople(people) : []),
+    ...(access.value.isOn && !isNode ? checkPeople(people) : []),
   ];
 }
 

@@ -17,6 +17,9 @@ const headBytes = 8;
 /** Docker stores at most 16 KiB together. */
 const mostFrameBytes = 2 ** 20;
 
+/** Has the engine's own errors, without a time. */
+const engineStream = 3;
+
 /** A piece of stdout (1) or stderr (2). */
 interface Frame {
   stream: number;
@@ -56,11 +59,11 @@ export class DockerFrames {
 
   /** The lines that are complete with these bytes. Throws as FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
-    // The stream of a terminal has no frames: it starts with the year of its first line.
-    if (this.#isNew && /^\d/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
+    // The stream of a terminal has no frames: it starts with the year of its first line, or with an error of the engine.
+    if (this.#isNew && /^[\dE]/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
     this.#isNew &&= chunk.length === 0;
-    if (this.#terminal) return this.#terminal.push(chunk).map((line) => this.#terminalLine(line));
-    return this.#frames.push(chunk).flatMap(({ bytes, stream }) => this.#linesOf(stream, bytes));
+    if (this.#terminal) return this.#terminal.push(chunk).flatMap((line) => (/^\d/.test(line.text) ? this.#terminalLine(line) : []));
+    return this.#frames.push(chunk).flatMap(({ bytes, stream }) => (stream === engineStream ? [] : this.#linesOf(stream, bytes)));
   }
 
   /** Each piece of a long line starts with the same time. */

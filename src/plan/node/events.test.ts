@@ -152,7 +152,28 @@ test('each crash is reported with the time of the next start', () => {
   });
   assert.deepEqual(reported(down.lastPass, snapshot).notes, [], 'seen again, it is the same crash');
   assert.deepEqual(reported(down.lastPass, crashed(9)).notes, ['instance/web-0 crashed']);
-  assert.deepEqual(reported(first.lastPass, crashed(7, { oomKilled: true })).notes, ['instance/web-0 out_of_memory']);
+  assert.deepEqual(reported(first.lastPass, crashed(7, { exitCode: 137, oomKills: 1 })).notes, ['instance/web-0 out_of_memory']);
+});
+
+test('each child that is killed for its memory is reported once, and a later exit has its own code', () => {
+  const one = assignment('web-0');
+  const withDocker = (docker: NodeSnapshot['engines']['docker']): NodeSnapshot =>
+    later({ ...running(one), engines: { docker, process: undefined } }, 0);
+  const seen = (change: object): NodeSnapshot => withDocker({ known: true, value: [unit('web-0', { startedAt: 5, ...change })] });
+  const killed = ['instance/web-0 process_killed'];
+  let { lastPass } = reported(undefined, seen({ oomKills: 1 }));
+  for (const [snapshot, expected] of [
+    [seen({ oomKills: 1 }), []],
+    [seen({ oomKills: 2 }), killed],
+    [withDocker({ known: false, reason: 'silent' }), []],
+    [seen({ oomKills: 2 }), []],
+    [seen({ oomKills: 2, state: 'exited', exitCode: 3 }), ['instance/web-0 crashed']],
+    [seen({ oomKills: 1, startedAt: 9 }), killed],
+  ] as const) {
+    const next = reported(lastPass, snapshot);
+    assert.deepEqual(next.notes, expected);
+    lastPass = next.lastPass;
+  }
 });
 
 test('a failed pre_stop is reported once, a successful one is not', () => {

@@ -8,6 +8,7 @@ import { explain, type Explained, explainReason, reasonOfFailure, readReason, re
 import { timestamp } from '#model/time.ts';
 import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/shared/event.ts';
+import { isOutOfMemory, runKey } from './health/health.ts';
 import { lastOutputLine } from './health/last-output.ts';
 import { hookProblem } from './health/pre-stop.ts';
 import { agentConditions } from './report.ts';
@@ -94,6 +95,25 @@ export interface LastPass {
   crashes: ReadonlyMap<string, string>;
   /** `service/instance` → unit run whose `pre_stop` call has ended. */
   called: ReadonlyMap<string, string>;
+  /** `service/instance` → its kills for lack of memory. Absent until its engine has answered once. */
+  kills: ReadonlyMap<string, Kills>;
+}
+
+/** `run`: undefined if the instance has no unit. */
+interface Kills {
+  run: string | undefined;
+  count: number;
+}
+
+function killsOf({ unit }: LocalInstance): Kills | undefined {
+  return unit.known ? { run: unit.value && runKey(unit.value), count: unit.value?.oomKills ?? 0 } : undefined;
+}
+
+/** If the kill has ended the app, the event of the crash reports it. */
+function hasNewKill(before: Kills | undefined, { unit }: LocalInstance): boolean {
+  const found = unit.known ? unit.value : undefined;
+  if (!before || !found || isOutOfMemory(found)) return false;
+  return (found.oomKills ?? 0) > (before.run === runKey(found) ? before.count : 0);
 }
 
 /** What the next pass needs of this one to find its events. */
@@ -102,8 +122,13 @@ export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot,
   for (const { name, memory } of work) if (memory.crash) crashes.set(name, memory.crash.unit);
   const called = new Map<string, string>();
   for (const [name, { unit, over }] of snapshot.hooks) if (over) called.set(name, unit);
+  const kills = new Map<string, Kills>();
+  for (const one of work) {
+    const found = killsOf(one) ?? before?.kills.get(one.name);
+    if (found) kills.set(one.name, found);
+  }
   const followed = (before?.followed ?? false) || snapshot.trustLevel === 'trusted';
-  return { trustLevel: snapshot.trustLevel, followed, crashes, called };
+  return { trustLevel: snapshot.trustLevel, followed, crashes, called, kills };
 }
 
 /** Events for the changes since the previous snapshot. */
@@ -119,6 +144,7 @@ export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapsho
     notes.push({ ...node, ...explain('store_back') });
   }
   for (const one of work) {
+    if (hasNewKill(before?.kills.get(one.name), one)) notes.push({ ...subjectOf(one), ...explain('process_killed') });
     const problem = hookProblem(snapshot, one.name);
     // The previous agent has reported the calls that ended before this agent started.
     if (problem && before && before.called.get(one.name) !== snapshot.hooks.get(one.name)?.unit)

@@ -32,7 +32,7 @@ function endOf(unit: Unit, nowMs: number): TaskEnd {
   return {
     endedAtMs: endedAt ?? nowMs,
     ...(exitCode !== undefined && { exitCode }),
-    ...((exitCode !== 0 || unit.oomKilled) && { reason: exitReason(unit) }),
+    ...(exitCode !== 0 && { reason: exitReason(unit) }),
   };
 }
 

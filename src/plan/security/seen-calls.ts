@@ -41,6 +41,6 @@ export function nextReport(nodeId: string, before: SeenCalls | undefined, seen: 
   };
 }
 
-function pairOf({ source, target }: Pick<CallView, 'source' | 'target'>): string {
-  return `${source}|${target}`;
+function pairOf({ denied = false, source, target }: Omit<CallView, 'last_seen'>): string {
+  return `${source}|${target}|${denied}`;
 }

@@ -60,11 +60,11 @@ interface Call {
 function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
   const calls = new Map<string, Call>();
   for (const { node_id: node, calls: reported } of reports) {
-    for (const { source, target, last_seen } of reported) {
+    for (const { denied, source, target, last_seen } of reported) {
       // The record is written every few hours, so that the last call may be later.
       const isOld = nowMs - (parseTimestamp(last_seen) ?? 0) > dayMs + reportEveryMs;
       const exists = services.has(target) && (services.has(source) || source === anyService || source === reservedService);
-      if (isOld || !exists) continue;
+      if (denied || isOld || !exists) continue;
       const key = `${target} ${source}`;
       const call = calls.get(key) ?? { source, target, nodes: [] };
       call.nodes.push(node);

@@ -45,7 +45,8 @@ export interface Unit {
   /** Last exit, on the same clock; absent if unknown. */
   endedAt?: number;
   exitCode?: number;
-  oomKilled?: boolean;
+  /** How many processes of this run the kernel has killed for lack of memory, as far as the engine knows. */
+  oomKills?: number;
   /** The engine's error if the start failed. */
   error?: string;
   pid?: number;

@@ -1,6 +1,6 @@
 // Shared parts of explanations: their types, and common look-ups.
 import type { Entry, InvalidRecord } from '#model/entry.ts';
-import { dependenciesOf, dependencyFieldOf, serviceKindOf } from '#model/defaults.ts';
+import { dependenciesOf, dependencyFieldOf, desiredOf, serviceKindOf } from '#model/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
@@ -13,8 +13,9 @@ import { hasEnded } from '#plan/cluster/jobs/run.ts';
 import type { EventKind } from '#plan/shared/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import type { About } from '#model/reasons/advice.ts';
-import type { ExplainedReason } from './explained-reason.ts';
+import { type About, adviceOn } from '#model/reasons/advice.ts';
+import type { DeniedCall } from './denied-calls.ts';
+import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/reasons/commands.ts';
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
@@ -65,6 +66,8 @@ export interface WhyInput {
   leader: string | undefined;
   /** The store is out of space and takes no writes. */
   storeFull?: boolean;
+  /** Recent calls that no policy allows. */
+  denied?: readonly DeniedCall[];
 }
 
 /** Values that replace the defaults of an obstacle. */
@@ -184,7 +187,12 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   if (unknown.length > 0)
     return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = waits;
-  return first === undefined ? undefined : `run photoncloud-ctl why service/${first}, or remove ${first} from ${fieldOf(first)}`;
+  if (first === undefined) return undefined;
+  const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
+  const instances = [...(tables.instances.get(first)?.values() ?? [])].map(({ record }) => record);
+  const stuck = instances.find((one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined);
+  const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
+  return cause ? `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}` : look;
 }
 
 /** The reason for an unreadable record. `effect`: its consequence. */

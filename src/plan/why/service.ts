@@ -68,6 +68,8 @@ export function explainService(why: Why, name: string): boolean {
     why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
   if (status) blockStatus(why, name, status);
   blockBarred(why, name, instances);
+  for (const call of why.denied ?? [])
+    if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, explain('call_denied', call));
   if (runs[0]) blockRun(why, runs[0]);
   for (const record of instances) blockInstance(why, record);
   for (const run of runs) followRun(why, run);

@@ -2,7 +2,6 @@
 // Guarantees: pure; reports each problem once.
 import type { ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, Condition, Node } from '#model/generated.ts';
-import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { explain, explainReason } from '#model/reasons.ts';
 import { type About, adviceOn } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
@@ -10,11 +9,14 @@ import { describeProblem } from '#model/validation/problem.ts';
 import { nameOfStore } from '#plan/access/etcd-caveats.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
 import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
+import { deniedCalls } from './denied-calls.ts';
+import { byId, idsOf, kindOf, recordsOf } from './entries.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 
 /** The cluster at one revision of its store. */
 export interface StatusFacts {
   leader: string | undefined;
+  nowMs: number;
   revision: number;
   all: readonly ParsedEntry[];
   /** Keys below the cluster's prefix that belong to no record. */
@@ -95,24 +97,6 @@ export function summarizeCluster(facts: StatusFacts): ClusterStatus {
   };
 }
 
-function kindOf(parsed: ParsedEntry): Kind {
-  return parsed.ok ? parsed.kind : parsed.invalid.kind;
-}
-
-function idsOf(parsed: ParsedEntry): string[] {
-  return Object.values(parsed.ok ? parsed.ids : parsed.invalid.ids);
-}
-
-/** An invalid record has an id but no value. */
-function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
-  const some = all.filter((one) => kindOf(one) === kind);
-  return new Map(some.map((one) => [idsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]));
-}
-
-function recordsOf<K extends Kind>(all: readonly ParsedEntry[], kind: K): RecordByKind[K][] {
-  return [...byId(all, kind).values()].filter((record) => record !== undefined);
-}
-
 /** Why programs do not trust this store, according to controllers and to the previous meta record. Agents write nothing to such a store. */
 function trustFindings({ all, previousMeta }: StatusFacts): StatusFinding[] {
   const [meta] = recordsOf(all, 'cluster');
@@ -154,6 +138,7 @@ function findingsOf(facts: StatusFacts): StatusFinding[] {
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
   for (const found of all) out.push(...recordFindings(found, broken));
   out.push(...instanceFindings(all));
+  for (const call of deniedCalls(all, facts.nowMs)) out.push(findingOf(`service/${call.source}`, explain('call_denied', call)));
   // Controllers and agents report invalid records too: prints each problem once.
   const seen = new Set<string>();
   return out.filter(

@@ -322,6 +322,19 @@ test('a service that waits for a dependency names it and starts after it', () =>
   assert.match(answer.desired.join(), /starts after db/);
 });
 
+test('if a dependency cannot start, the advice names its cause and keeps the dependency', () => {
+  const cluster = three();
+  cluster.becomesReady = () => false;
+  cluster.put('service', serviceOf('db'));
+  cluster.put('service', serviceOf('web', { after: ['db'] }));
+  cluster.settle();
+  const adviceNow = (): string => obstacle(ask(cluster, 'service', ['web']), 'waiting_for_dependency').advice;
+  assert.doesNotMatch(adviceNow(), /remove/);
+  const [db = assert.fail()] = cluster.instances('db');
+  cluster.put('instance', { ...db, state: 'starting', ...because('image_missing', 'the registry has no such image') });
+  assert.match(adviceNow(), /^fix db first \(image_missing: .*no such image\): photoncloud-ctl why service\/db$/);
+});
+
 test('a paused rollout comes with the command that resumes it', () => {
   const cluster = serving(2, { update: { paused: true } });
   cluster.put('service', serviceOf('web', { replicas: 2, update: { paused: true }, run: { image: 'app:2' } }));

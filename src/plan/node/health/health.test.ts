@@ -58,7 +58,7 @@ test('a crash is counted once, however often the agent sees it', () => {
 test('the end of a unit has a code, with the exit code or the message of the engine', () => {
   assert.deepEqual(exitReason(unit('a', { exitCode: 3 })), { code: 'exited', details: { exit_code: 3 } });
   assert.deepEqual(exitReason(unit('a')), { code: 'exited', details: {} });
-  assert.equal(exitReason(unit('a', { exitCode: 137, oomKilled: true })).code, 'out_of_memory');
+  assert.equal(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 })).code, 'out_of_memory');
   const failed = exitReason(unit('a', { error: 'exec format error' }));
   assert.deepEqual(failed, { code: 'start_failed', details: { problem: 'exec format error' } });
 });

@@ -54,10 +54,18 @@ export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: n
   return Math.min(intervalMs / 10, 25 * 2 ** Math.min(state.probes, 20));
 }
 
+/** 128 + SIGKILL. */
+const killedCode = 137;
+
+/** Whether a kill for lack of memory has ended the unit. An app that exits with a code of its own has survived the kill of a child. */
+export function isOutOfMemory({ exitCode = killedCode, oomKills = 0, state }: Unit): boolean {
+  return state === 'exited' && oomKills > 0 && exitCode === killedCode;
+}
+
 /** Why an exited unit ended. */
 export function exitReason(unit: Unit): Reason {
   if (unit.error) return reasonOf('start_failed', { problem: unit.error });
-  if (unit.oomKilled) return reasonOf('out_of_memory');
+  if (isOutOfMemory(unit)) return reasonOf('out_of_memory');
   return reasonOf('exited', { exit_code: unit.exitCode });
 }
 

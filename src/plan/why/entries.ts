@@ -1,0 +1,24 @@
+// Selects among all parsed entries of a cluster. Pure.
+import type { ParsedEntry } from '#model/entry.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+
+/** Also of an invalid record. */
+export function kindOf(parsed: ParsedEntry): Kind {
+  return parsed.ok ? parsed.kind : parsed.invalid.kind;
+}
+
+/** The names in its key. */
+export function idsOf(parsed: ParsedEntry): string[] {
+  return Object.values(parsed.ok ? parsed.ids : parsed.invalid.ids);
+}
+
+/** An invalid record has an id but no value. */
+export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
+  const some = all.filter((one) => kindOf(one) === kind);
+  return new Map(some.map((one) => [idsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]));
+}
+
+/** Only the valid ones. */
+export function recordsOf<K extends Kind>(all: readonly ParsedEntry[], kind: K): RecordByKind[K][] {
+  return [...byId(all, kind).values()].filter((record) => record !== undefined);
+}

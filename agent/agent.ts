@@ -1,12 +1,12 @@
 // The agent: observes, plans, applies and reports in passes. The simulation and the benchmarks run the same code.
-// Guarantees: the agent does nothing on the node before it has a session, unless it restarts during an outage of the store without a
-// reboot. If another living agent has this node id, this one exits. Stopping the agent changes neither its lease nor containers, sidecar
-// and Caddy.
+// Guarantees: the agent does nothing on the node before it has a session, unless it starts with a saved state during an outage of the
+// store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor containers, sidecar and Caddy.
 import type { Registry } from 'prom-client';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/errors.ts';
 import { localInstancesOf } from '#plan/node/local-instances.ts';
 import { planAgainInMs, planNode } from '#plan/node/node.ts';
+import { isShutDown } from '#plan/node/shutdown.ts';
 import type { NodePlan } from '#plan/node/snapshot.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
 import { type AgentConfig, pathsOf } from './config.ts';
@@ -27,6 +27,8 @@ export interface Agent {
   start(): Promise<void>;
   /** Resolves with the reason if the agent ends by itself: another agent has this node id. */
   readonly ended: Promise<PhotonError>;
+  /** For a shutdown of the machine: drains and stops all apps, Caddy and the sidecars. Call `stop` afterwards. */
+  shutDown(): Promise<void>;
   /** Starts no new work. Running work gets graceMs, then is aborted. */
   stop(graceMs: number): Promise<void>;
   /** Why the agent needs a restart, or undefined. */
@@ -54,6 +56,7 @@ class NodeAgent implements Agent {
   #runner: Runner | undefined;
   #lastPass: PassResult | undefined;
   #startedAtMs = 0;
+  #shutdown: PromiseWithResolvers<void> | undefined;
 
   constructor(interfaces: AgentInterfaces, config: AgentConfig, registry: Registry | undefined) {
     this.#interfaces = interfaces;
@@ -88,6 +91,12 @@ class NodeAgent implements Agent {
     this.#runner = createRunner({ clock, random, log, pass: (pass) => this.#pass(pass), onPass: (done) => this.#metrics?.pass(done) });
   }
 
+  shutDown(): Promise<void> {
+    this.#shutdown ??= Promise.withResolvers();
+    this.#runner?.mark();
+    return this.#shutdown.promise;
+  }
+
   async stop(graceMs: number): Promise<void> {
     await this.#runner?.stop();
     await closeParts(this.#list, graceMs);
@@ -107,16 +116,18 @@ class NodeAgent implements Agent {
   }
 
   async #pass({ full }: Pass): Promise<{ againInMs?: number }> {
-    const { actions, probes, records, saved, session, snapshots } = this.#parts;
+    const { actions, dependencies, probes, records, saved, session, snapshots } = this.#parts;
     const { executor } = actions;
     const reading = session.confirm(saved.desired.read(records.mirror));
     const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
-    const { snapshot } = await snapshots.make({ reading, storeOutage, full, executor, probes: probes.states() });
+    const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
+    const { snapshot } = await snapshots.make({ reading, storeOutage, full, executor, probes: probes.states(), ...reboot });
     const work = localInstancesOf(snapshot);
     const pass = { reading, snapshot, work, plan: planNode(snapshot, work) };
     this.#lastPass = pass;
     for (const part of this.#list) await part.follow?.(pass);
     this.#interfaces.watchdog?.();
+    if (isShutDown(snapshot, work)) this.#shutdown?.resolve();
     const due = [planAgainInMs(snapshot, work), executor.nextRetryInMs()].filter((ms) => ms !== undefined);
     if (reading.nodeDeleted === undefined) due.push(deletionKnownAfterMs);
     return due.length === 0 ? {} : { againInMs: Math.max(10, Math.min(...due)) };
@@ -145,6 +156,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     new PassEvents(interfaces, named.events),
     named.probes,
     named.listening,
+    named.dependencies,
     interfaces.tunnels,
     interfaces.usage,
     interfaces.volumes,

@@ -2,6 +2,7 @@
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
 import type { CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
+import { drainOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { DriverName } from '#model/generated.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
@@ -176,12 +177,12 @@ function otherHandlers({
         : interfaces.processes.start(spec));
     },
     // After SIGTERM the sidecar would wait for a replacement.
-    stop_sidecar: ({ process }) => endProcess(interfaces, process, 'SIGINT'),
+    stop_sidecar: ({ isForShutdown, process }) => endProcess(interfaces, process, 'SIGINT', isForShutdown),
     start_caddy: async () => {
       const user = await interfaces.prepareCaddyUser?.();
       await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
     },
-    stop_caddy: () => endProcess(interfaces, caddyProcess),
+    stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
     put_routes: ({ path, value }) => caddyOf(interfaces).put(path, value),
     remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
   };
@@ -207,7 +208,8 @@ function caddyOf(interfaces: AgentInterfaces): CaddyAdmin {
   });
 }
 
-async function endProcess(interfaces: AgentInterfaces, name: string, signal = 'SIGTERM'): Promise<void> {
-  await interfaces.processes.stop(name, signal, processStopS);
-  await interfaces.processes.remove(name);
+/** In a shutdown its log stays, and open requests get the time of a drain. */
+async function endProcess(interfaces: AgentInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
+  await interfaces.processes.stop(name, signal, isForShutdown ? drainOf({}) : processStopS);
+  if (!isForShutdown) await interfaces.processes.remove(name);
 }

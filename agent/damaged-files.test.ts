@@ -82,7 +82,8 @@ async function survives(path: string, damage: keyof typeof damages): Promise<voi
 
 /** Whether the agent reports the damage. For other files it does not need to: it verifies their content or writes them again. */
 function isReported(path: string, damage: string): boolean {
-  if (['caddy/start.json', 'state/networks.json'].includes(path) || path.endsWith('README')) return damage === 'a directory';
+  if (['caddy/start.json', 'state/networks.json', 'state/addresses.json'].includes(path) || path.endsWith('README'))
+    return damage === 'a directory';
   // These copies are read only if they are needed.
   if (/(key|cert)\.pem\.copy$/.test(path)) return false;
   return path.endsWith('.json') || damage === 'a directory' || damage === 'unreadable';

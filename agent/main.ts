@@ -2,6 +2,8 @@
 // photoncloud-agent --config FILE: runs the agent of one node. `join` first gives the machine an identity.
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { runTool } from '#platform/system/exec.ts';
+import { missingMountOf } from '#platform/system/fstab.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { createStateFiles } from '#platform/system/state-files.ts';
 import { currentRelease, linkRelease, ownRelease, startUnit } from '#platform/system/release.ts';
@@ -214,18 +216,35 @@ async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['j
   return config;
 }
 
-async function run(signal: AbortSignal): Promise<number> {
+async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   const flags = await readFlags(process.argv.slice(2));
   const stopped = new Promise<undefined>((resolve) => {
     signal.addEventListener('abort', () => resolve(undefined), { once: true });
     if (signal.aborted) resolve(undefined);
   });
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
-  if (config) await (flags.clean ? clean(config, flags.clean) : serve(config, flags, stopped));
+  if (config && flags.clean) await clean(config, flags.clean);
+  else if (config && (await awaitDataDir(config, signal))) await serve(config, flags, stopped, takeTime);
   return exitCodes.done;
 }
 
-async function serve(config: AgentConfig, flags: Flags, stopped: Promise<undefined>): Promise<void> {
+/** Without its mount, the directory would look like that of a new node. Returns false after a signal. */
+async function awaitDataDir({ data_dir: path }: AgentConfig, signal: AbortSignal): Promise<boolean> {
+  for (let isFirst = true; !signal.aborted; isFirst = false) {
+    const point = await missingMountOf(path);
+    if (point === undefined) return true;
+    if (isFirst) process.stderr.write(`photoncloud-agent: waiting for data_dir ${path}: ${point} is not mounted\n`);
+    await systemClock.sleep(1000);
+  }
+  return false;
+}
+
+async function isMachineStopping(): Promise<boolean> {
+  const answer = await runTool('systemctl', ['is-system-running']).catch(() => undefined);
+  return answer?.out.trim() === 'stopping';
+}
+
+async function serve(config: AgentConfig, flags: Flags, stopped: Promise<undefined>, takeTime: () => void): Promise<void> {
   const { processes } = pathsOf(config.data_dir);
   const servesLogs = config.agent_api.enabled && config.controller !== undefined;
   if (servesLogs) makeDirectory(processes);
@@ -252,7 +271,12 @@ async function serve(config: AgentConfig, flags: Flags, stopped: Promise<undefin
   continueAfterExceptions(log);
   log.info({ endpoints: config.cluster.endpoints, version }, 'started; reading the store');
   const refusal = await Promise.race([agent.ended, stopped]);
-  log.info({}, 'stopping; apps on this node continue to run');
+  if (!refusal && (await isMachineStopping())) {
+    log.info({}, 'the machine shuts down; draining and stopping its apps');
+    // The unit's TimeoutStopSec limits it.
+    takeTime();
+    await Promise.race([agent.shutDown(), agent.ended]);
+  } else log.info({}, 'stopping; apps on this node continue to run');
   await agent.stop(stopGraceMs);
   await health.close();
   await interfaces.api?.close();

@@ -40,24 +40,6 @@ test('during a store outage nothing stops, and crashed apps are restarted, also 
     assert.equal(bed.host.gate.counts.get('engine.stop') ?? 0, 0);
   }));
 
-test('after a reboot, nothing starts before the agent has read its assignments', () =>
-  withBed(async (bed) => {
-    const first = bed.run();
-    await ready(bed, 'web-0');
-    first.life.end();
-    bed.host.reboot();
-    const second = bed.run();
-    second.client.setPartition('refused');
-    await bed.clock.advance(120_000);
-    assert.deepEqual(bed.units(), ['web-0 exited']);
-    assert.equal(bed.host.processes.running('mesh-agent'), undefined);
-    // The controller moved its work to another node during the outage.
-    await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'), keyOf(cluster, 'instance', 'web', 'web-0'));
-    second.client.setPartition('none');
-    await bed.clock.until(() => bed.units().length === 0, 60_000, 'it to be removed');
-    assert.equal(bed.host.gate.counts.get('engine.start'), 1);
-  }));
-
 /** Checks for two minutes that nothing is stopped or removed. */
 async function untouched(bed: Bed, what: string): Promise<void> {
   await bed.clock.advance(120_000);

@@ -9,7 +9,7 @@ import { listEngines } from './drivers/engines.ts';
 import { ListeningPorts } from './health/listening-ports.ts';
 import { Hooks } from './health/pre-stop-hooks.ts';
 import { Probes } from './health/probe-scheduler.ts';
-import { NodeIdentity } from './identity/node-certificate.ts';
+import { hasJoined, NodeIdentity } from './identity/node-certificate.ts';
 import { Revocations } from './identity/revocations.ts';
 import { TrustBundle } from './identity/trust-bundle.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
@@ -22,6 +22,7 @@ import type { PassResult } from './part.ts';
 import { MeshStore } from './sidecar/sidecar.ts';
 import { ServiceUsers } from './processes/service-users.ts';
 import { AgentIdentity } from './state/agent-identity.ts';
+import { Dependencies } from './state/dependencies.ts';
 import { DesiredStateReader } from './state/desired.ts';
 import { TaskOutputs } from './state/job-output.ts';
 import { NodeRecords } from './state/node-records.ts';
@@ -104,7 +105,8 @@ export function createNamedParts(wiring: Wiring) {
   const actions = new Actions({ context, events, metrics, onFree: mark });
   const listening = new ListeningPorts({ ...common, onChange: mark });
   const snapshots = new SnapshotMaker({ context, listening, observer, revocations });
-  return { actions, context, events, identity, listening, probes, records, reports, revocations, saved, session, snapshots };
+  const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
+  return { actions, context, dependencies, events, identity, listening, probes, records, reports, revocations, saved, session, snapshots };
 }
 
 /** What the handlers of actions and the snapshot share. */
@@ -140,6 +142,7 @@ function createSavedState({ config, common }: Wiring, identity: NodeIdentity, re
     const own = identity.current();
     return own !== undefined && revocations.check(own).revoked?.reissue === false;
   };
-  const desired = new DesiredStateReader({ ...common, environment: config.cluster.environment, drivers, bootId, isBarred });
+  const isRefused = async (): Promise<boolean> => (await hasJoined(config, files, clock)) === 'invalid';
+  const desired = new DesiredStateReader({ ...common, environment: config.cluster.environment, drivers, bootId, isBarred, isRefused });
   return new SavedState(desired, new OutageTimer({ clock, files, path: paths.outage, bootId }), log);
 }

@@ -436,6 +436,7 @@ export class MeshService {
       sendsPeer: () => protocol === 'http' || (protocol === 'grpc' && trafficOf(discovery.target(called) ?? {}).peer_id),
       check: (caller) => this.#check(caller),
       revoked: () => discovery.revoked(),
+      hasStore: () => discovery.isLive,
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,
       clock,
       random,

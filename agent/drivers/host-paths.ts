@@ -10,7 +10,7 @@ import { normalizePath } from '#model/path.ts';
 import { type Directory, isSystemDirectory, mayFollow } from '#plan/access/links.ts';
 import { mayCreate } from '#plan/access/new-directories.ts';
 import { beyondCeiling } from '#plan/access/node-policy.ts';
-import { unmountedDiskOf } from '#platform/system/fstab.ts';
+import { missingMountAbove, missingMountOf, readMounts } from '#platform/system/fstab.ts';
 import { refused } from '#agent/policy.ts';
 
 /** `policy.host_access`; undefined allows everything. */
@@ -55,8 +55,8 @@ export async function withRegularFile<T>(path: string, use: (found: OpenPath) =>
 }
 
 /**
- * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, and `process_failed` if it is missing or
- * passes a link that a workload or another user may have made.
+ * Opens a path, calls `use`, and closes it. Throws `policy_refused` if it leads beyond the ceiling, `mount_missing` if its file system
+ * is not mounted, and `process_failed` if it is missing or passes a link that a workload or another user may have made.
  */
 export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (found: OpenPath) => Promise<T>): Promise<T> {
   const handles: FileHandle[] = [];
@@ -79,6 +79,11 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
     handles.push(handle);
     return { real, held: `/proc/${process.pid}/fd/${handle.fd}`, stats: await handle.stat() };
   };
+  const mounts = await readMounts();
+  const checkMount = async (real: string): Promise<void> => {
+    const point = await missingMountAbove([normalizePath(asked.path), real], mounts);
+    if (point !== undefined) throw mountMissing(asked, point);
+  };
   const root = await step('/', '/');
   let [at, names, links, isFixed, isClosed] = [root, namesOf(asked.path), 0, true, true];
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
@@ -88,6 +93,7 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
     const [held, real] = [`${at.held}/${name}`, join(at.real, name)];
     const whole = join(real, ...names);
     const next = await step(held, real).catch(async (error: NodeJS.ErrnoException) => {
+      await checkMount(whole);
       if (error.code !== 'ENOENT' || !asked.creates || !mayCreate(asked.path, whole)) throw error;
       await createDirectory(asked, ceiling, held, whole);
       return step(held, real);
@@ -100,6 +106,7 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
       [at, names] = [root, [...namesOf(target), ...names]];
     } else at = next;
   }
+  await checkMount(at.real);
   if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(asked, at);
   return { ...at, isFixed };
 }
@@ -107,17 +114,25 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
 /** Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile. */
 async function createDirectory({ field, path }: PathUse, ceiling: Ceiling, held: string, whole: string): Promise<void> {
   await checkCeiling({ kind: 'write', path, field }, whole, ceiling);
-  const point = await unmountedDiskOf([normalizePath(path), whole]);
-  if (point !== undefined)
-    throw new PhotonError('process_failed', `${field}: ${path} is missing, and ${point} of /etc/fstab is not mounted`, {
-      next: `Mount it on the node: mount ${point}`,
-    });
   await mkdir(held, { mode: 0o755 }).catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'EEXIST') return;
     throw new PhotonError('process_failed', `${field}: could not create ${path}: ${cause.message.split(',')[0]}`, {
       next: `Create it on the node, or correct run.${field}`,
       cause,
     });
+  });
+}
+
+/** For a path that the agent does not open itself. Throws `mount_missing`. */
+export async function checkMounted(asked: Pick<PathUse, 'field' | 'path'>): Promise<void> {
+  const point = await missingMountOf(asked.path);
+  if (point !== undefined) throw mountMissing(asked, point);
+}
+
+function mountMissing({ field, path }: Pick<PathUse, 'field' | 'path'>, point: string): PhotonError {
+  return new PhotonError('mount_missing', `${field}: ${path} is on ${point}, which is not mounted`, {
+    next: `Mount it on the node: mount ${point}. The agent then starts the app. If the mount is obsolete, remove it from /etc/fstab, or remove its unit`,
+    facts: { path: point },
   });
 }
 

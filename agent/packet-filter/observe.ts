@@ -2,14 +2,15 @@
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/node/packet-filter/view.ts';
+import type { ServiceAddress } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import type { PacketFilter, UnitNetwork } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
 import { resolveUser } from '#agent/processes/users.ts';
-import { LastNetworks } from './last-networks.ts';
+import { LastKnown } from './last-known.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
-import { ServiceAddresses } from './service-addresses.ts';
+import { addressesByName, ServiceAddresses } from './service-addresses.ts';
 import type { Part } from '#agent/part.ts';
 
 /** Each look starts processes, and many changes in a row start many passes. */
@@ -25,6 +26,8 @@ export interface FilterQuestion {
   networks: readonly UnitNetwork[] | undefined;
   sidecars: readonly SidecarState[];
   isNodeDeleted: boolean;
+  /** Whether the store is trusted. */
+  isTrusted: boolean;
 }
 
 export interface FilterObserverOptions {
@@ -45,7 +48,8 @@ export class FilterObserver implements Part {
   readonly #resolvConf: string;
   readonly #addresses: ServiceAddresses;
   readonly #ports: NamesPorts;
-  readonly #networks: LastNetworks;
+  readonly #networks: LastKnown<UnitNetwork>;
+  readonly #lastAddresses: LastKnown<ServiceAddress>;
   readonly #caddy: AgentConfig['caddy'];
   readonly #onChange: () => void;
   /** Counts possible changes, so that a look from before a change does not count as fresh. */
@@ -62,7 +66,8 @@ export class FilterObserver implements Part {
     this.#resolvConf = paths.resolvConf;
     this.#addresses = new ServiceAddresses({ ...interfaces, clusterId: config.cluster.cluster_id, onChange });
     this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
-    this.#networks = new LastNetworks(interfaces.files, paths.networks);
+    this.#networks = new LastKnown(interfaces.files, paths.networks, ['service', 'subnet', 'gateway']);
+    this.#lastAddresses = new LastKnown(interfaces.files, paths.addresses, ['service', 'address']);
     this.#caddy = config.caddy;
   }
 
@@ -82,7 +87,8 @@ export class FilterObserver implements Part {
   }
 
   /** Undefined if the agent must leave the packet filter alone. */
-  async observe({ cgroups, isNodeDeleted, networks, range, sidecars, users }: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+  async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+    const { cgroups, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
@@ -91,6 +97,7 @@ export class FilterObserver implements Part {
     // A table that this agent creates while the engine does not answer has no bridges.
     const isBlank = this.#view.known && this.#view.value.table === 'absent';
     const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
+    const addresses = (await this.#lastAddresses.after(isTrusted ? this.#addresses.records : undefined)) ?? [];
     return {
       view: this.#view,
       range,
@@ -100,8 +107,8 @@ export class FilterObserver implements Part {
       ...(lastNetworks && { lastNetworks }),
       users: await uidsOf(users),
       ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
-      addresses: this.#addresses.current(),
-      exactAddresses: this.#addresses.exact(),
+      addresses: addressesByName(addresses),
+      exactAddresses: addresses.flatMap(({ address, every_port: isExact }) => (isExact ? [address] : [])),
       namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
       isNodeDeleted,
       hosts: { text: await packetFilter.readHosts(), hasNames: this.#hasNames },

@@ -1,5 +1,4 @@
 // Follows the virtual addresses of all services in the store.
-// Guarantees: if the store is unreachable, the last known addresses stay.
 // The caller must: call close().
 import { calledName } from '#model/address.ts';
 import { parseEntry } from '#model/entry.ts';
@@ -22,6 +21,7 @@ export class ServiceAddresses {
   readonly #options: ServiceAddressesOptions;
   readonly #records = new Map<string, ServiceAddress>();
   #mirror: Mirror | undefined;
+  #list: readonly ServiceAddress[] | undefined;
 
   constructor(options: ServiceAddressesOptions) {
     this.#options = options;
@@ -30,36 +30,38 @@ export class ServiceAddresses {
   open(): void {
     const { clusterId, onChange, store } = this.#options;
     this.#mirror = openMirror(store, [prefixOf(clusterId, 'service-address')], this.#options);
-    this.#mirror.onChange(({ changes }) =>
+    this.#mirror.onChange(({ changes, relisted }) =>
       retryOnce('record', () => {
         for (const { key, after } of changes) {
           const parsed = after && parseEntry(clusterId, after);
           if (!parsed) this.#records.delete(key);
           else if (parsed.ok && parsed.kind === 'service-address') this.#records.set(key, parsed.entry.record);
         }
-        if (changes.length > 0) onChange();
+        if (changes.length === 0 && !relisted) return;
+        this.#list = [...this.#records.values()];
+        onChange();
       }),
     );
   }
 
-  /** Address by service, and by extra port of a service (`back:9443`). Should one have two, all programs choose the same one. */
-  current(): ReadonlyMap<string, string> {
-    const found = new Map<string, string>();
-    for (const record of this.#records.values()) {
-      const { address, released_at: released } = record;
-      const name = calledName(record);
-      const other = found.get(name);
-      if (released === undefined && (other === undefined || address < other)) found.set(name, address);
-    }
-    return found;
-  }
-
-  /** The addresses of services with `every_port`. */
-  exact(): string[] {
-    return [...this.#records.values()].flatMap(({ address, every_port: isExact }) => (isExact ? [address] : []));
+  /** Undefined until the store has listed them. */
+  get records(): readonly ServiceAddress[] | undefined {
+    return this.#list;
   }
 
   close(): void {
     this.#mirror?.close();
   }
+}
+
+/** Address by service, and by extra port of a service (`back:9443`). Should one have two, all programs choose the same one. */
+export function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const record of records) {
+    const { address, released_at: released } = record;
+    const name = calledName(record);
+    const other = found.get(name);
+    if (released === undefined && (other === undefined || address < other)) found.set(name, address);
+  }
+  return found;
 }

@@ -470,6 +470,7 @@ class Starter implements LocalStarter {
       startTime,
       state: running ? 'running' : 'exited',
       ...(running && kernelProcess(pid)?.title.startsWith(leavingTitle) && { isLeaving: true }),
+      ...(state.boot !== bootId() && { isOfLastBoot: true }),
       startedAt: startedAt ?? 0,
       ...(running || endedAt === undefined ? {} : { endedAt }),
       ...(running || exitCode === undefined ? {} : { exitCode }),

@@ -1,6 +1,6 @@
 // Reads the node's desired state, and checks whether to trust the store.
 // Guarantees: only a live, complete mirror of a trusted store changes the desired state. Otherwise the last one stays, also after a restart
-// of the agent within the same boot. An unreadable record keeps its last valid version.
+// of the agent. After a boot it counts once the store has had time to answer. An unreadable record keeps its last valid version.
 import type { ConditionView } from '#plan/shared/conditions.ts';
 import type { LocalInstance } from '#plan/node/local-instances.ts';
 import { parseEntry, type ParsedEntry } from '#model/entry.ts';
@@ -12,9 +12,18 @@ import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
-import { type DesiredRecords, type DesiredState, desiredStateAfter, withBegun, withEnded, withoutGone } from '#plan/node/memory.ts';
+import {
+  afterBoot,
+  type DesiredRecords,
+  type DesiredState,
+  desiredStateAfter,
+  withBegun,
+  withEnded,
+  withoutGone,
+  withResting,
+} from '#plan/node/memory.ts';
 import type { CallRules } from '#plan/node/packet-filter/local-targets.ts';
-import type { TrustLevel } from '#plan/node/snapshot.ts';
+import type { NodeSnapshot, TrustLevel } from '#plan/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config.ts';
@@ -35,6 +44,8 @@ export interface DesiredStateOptions {
   bootId: string;
   /** Whether the node's own certificate is revoked without a replacement. */
   isBarred: () => boolean;
+  /** Whether it has expired, or controllers have refused it. */
+  isRefused: () => Promise<boolean>;
 }
 
 export interface StoreReading {
@@ -65,6 +76,8 @@ interface Read {
 
 /** A missing ingress record counts as deleted only after this time: if the whole store was emptied, the agent may notice that later. */
 const tableGoneAfterMs = 3000;
+/** How long an agent tries the store after a boot: its instances may have moved while the machine was off. */
+const bootPatienceMs = 10_000;
 const keepRevisionEveryMs = 30_000;
 /** The deletion of a node also revokes its certificate. The agent learns of that within this time. */
 export const deletionKnownAfterMs = 1000;
@@ -78,8 +91,9 @@ export class DesiredStateReader {
   #meta: ClusterMeta | undefined;
   #brokenMeta = 0;
   #desired: DesiredState | undefined;
-  /** Whether `#desired` is from this boot. Otherwise the agent must not act on it. */
-  #ofThisBoot = false;
+  /** Whether the agent may act on `#desired`. */
+  #isInEffect = false;
+  #loadedAtMs = 0;
   #tableSeenAtMs = Number.NEGATIVE_INFINITY;
   #keptText = '';
   #keptStore: { memory: StoreMemory; atMs: number } | undefined;
@@ -98,8 +112,9 @@ export class DesiredStateReader {
     this.#store = known?.memory;
     this.#meta = known?.meta;
     const kept = await readDesiredState(files, paths, bootId);
-    this.#desired = kept?.desired;
-    this.#ofThisBoot = kept?.sameBoot ?? false;
+    this.#desired = kept && (kept.sameBoot ? kept.desired : afterBoot(kept.desired));
+    this.#isInEffect = kept?.sameBoot ?? false;
+    this.#loadedAtMs = this.#options.clock.monotonic();
   }
 
   /** The current desired state. */
@@ -121,14 +136,14 @@ export class DesiredStateReader {
       nodeDeleted,
     };
     if (reason !== undefined || !meta || !record || !node?.parsed?.ok || node.parsed.kind !== 'node') {
-      const trustLevel = this.#ofThisBoot ? 'frozen' : 'waiting';
+      const trustLevel = this.#isInEffect ? 'frozen' : 'waiting';
       const desired = this.#desired ?? { environment: environment ?? '', appAddr: '127.0.0.1', assignments: [], broken: [], leaving: [] };
       return { ...common, trustLevel, reason, refusal, desired, conditions: [] };
     }
     const conditions: ConditionView[] = [];
     const view = this.#view(mirror, record, node.parsed.entry.record, conditions);
     this.#desired = desiredStateAfter(this.#desired, view, this.#options.drivers);
-    this.#ofThisBoot = true;
+    this.#isInEffect = true;
     if (environment !== undefined && environment !== record.environment) {
       const details = { agent: environment, cluster: record.environment };
       conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
@@ -138,10 +153,12 @@ export class DesiredStateReader {
   }
 
   /** Removes instances of which nothing is left, and saves the rest on disk. */
-  async settle(work: readonly LocalInstance[], monotonicMs: number): Promise<void> {
+  async settle(work: readonly LocalInstance[], { isShuttingDown, monotonicMs }: NodeSnapshot): Promise<void> {
     const { files, paths, bootId } = this.#options;
-    if (!this.#desired || !this.#ofThisBoot) return;
-    this.#desired = withEnded(withBegun(withoutGone(this.#desired, work, monotonicMs), work), work);
+    this.#isInEffect ||= await this.#mayUseSaved();
+    if (!this.#desired || !this.#isInEffect) return;
+    const left = withoutGone(this.#desired, work, monotonicMs);
+    this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
     const text = JSON.stringify(this.#desired);
     if (text !== this.#keptText) {
       await writeDesiredState(files, paths, bootId, this.#desired);
@@ -154,6 +171,13 @@ export class DesiredStateReader {
     if (isSame && monotonicMs - kept.atMs < keepRevisionEveryMs) return;
     await writeKnownStore(files, paths, { memory, ...(this.#meta && { meta: this.#meta }) });
     this.#keptStore = { memory, atMs: monotonicMs };
+  }
+
+  /** The apps of a deleted node run elsewhere. */
+  async #mayUseSaved(): Promise<boolean> {
+    const { clock, isRefused } = this.#options;
+    if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs) return false;
+    return !(await isRefused());
   }
 
   #record(mirror: Mirror, key: string): Read | undefined {

@@ -28,7 +28,7 @@ export class SavedState implements Part {
 
   async follow({ snapshot, work }: PassResult): Promise<void> {
     try {
-      await this.desired.settle(work, snapshot.monotonicMs);
+      await this.desired.settle(work, snapshot);
       await this.outage.keep(snapshot.assignments.some((assignment) => assignment.stop_after_s !== undefined));
       this.#diskFull = undefined;
     } catch (thrown) {

@@ -46,6 +46,8 @@ const takenAfterMs = 10_000;
 export interface SnapshotRequest {
   reading: StoreReading;
   storeOutage: NodeSnapshot['storeOutage'];
+  isShuttingDown: boolean;
+  dependencies: NonNullable<NodeSnapshot['dependencies']>;
   full: boolean;
   executor: Executor<NodeAction>;
   probes: ReadonlyMap<string, ProbeState>;
@@ -64,6 +66,7 @@ export class SnapshotMaker {
   #taken: readonly number[] = [];
   /** Results of the last `#portsInUse`, by key and address. */
   #freePorts: ReadonlyMap<string, boolean> = new Map();
+  #isShuttingDown = false;
   #caddyPendingSinceMs: number | undefined;
   #caddyBehindSinceMs: number | undefined;
 
@@ -75,7 +78,8 @@ export class SnapshotMaker {
   }
 
   async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
-    const { reading, storeOutage, executor, probes, full } = request;
+    const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
+    this.#isShuttingDown = isShuttingDown;
     const { interfaces, config } = this.#context;
     const busy = new Set(executor.busy());
     const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
@@ -105,6 +109,10 @@ export class SnapshotMaker {
       trustLevel: reading.trustLevel,
       distrustReason: reading.reason,
       storeOutage,
+      isFromLastBoot: reading.desired.isFromLastBoot ?? false,
+      isShuttingDown,
+      resting: reading.desired.resting ?? {},
+      dependencies,
       policy: interfaces.policy.rules(),
       ownPorts: ownPortsOf(config, interfaces, reading.desired.table),
       assignments: reading.desired.assignments,
@@ -153,7 +161,7 @@ export class SnapshotMaker {
 
   async #packetFilter(
     { networks, processes }: Machine,
-    { desired, nodeDeleted, serviceRange }: StoreReading,
+    { desired, nodeDeleted, serviceRange, trustLevel }: StoreReading,
     busy: ReadonlySet<string>,
     processUsers: NodeSnapshot['processUsers'],
   ): Promise<PacketFilterSnapshot | undefined> {
@@ -183,6 +191,7 @@ export class SnapshotMaker {
       range: serviceRange,
       sidecars,
       isNodeDeleted: nodeDeleted === true,
+      isTrusted: trustLevel === 'trusted',
     });
   }
 
@@ -318,6 +327,8 @@ export class SnapshotMaker {
       if (ended && now - ended.failedAt >= processBackoff.forgetAfterMs) this.#ended.delete(process.name);
       return { state: 'running', failures: this.#ended.get(process.name)?.failures ?? 0 };
     }
+    // It has not crashed.
+    if (process.isOfLastBoot || this.#isShuttingDown) return { state: 'absent' };
     const seen = `${process.pid}:${process.startTime}`;
     if (ended?.seen !== seen) {
       ended = { ...afterFailure(processBackoff, ended, now, random.next()), seen };

@@ -42,7 +42,7 @@ test('a missing directory is created, but not below a mount point until that is 
   const { admin, first } = cluster;
   await first.must('mkdir /mnt/disk; echo "tmpfs /mnt/disk tmpfs noauto" >>/etc/fstab');
   await deploy(admin, 'disk', '/srv/disk', { volumes: ['/srv/new/below:/new', '/mnt/disk/app:/disk'] }, {}, []);
-  await waitFor('the reason', async () => (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk of /etc/fstab is not mounted'));
+  await waitFor('the reason', async () => (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk, which is not mounted'));
   assert.equal(await first.must('ls /mnt/disk; stat -c "%a %U" /srv/new/below'), '755 root\n');
   await first.must('mount /mnt/disk');
   await waitFor('the app', async () => (await inside('disk', 'touch /disk/file; echo done')) === 'done\n');

@@ -135,10 +135,10 @@ export class Machines {
     }
     if (cut.stopped !== undefined) cut.stopped = node.host.stops.length;
     if (!cut.rebooted) return;
-    const running = ownUnits(node).filter((unit) => unit.state === 'running');
+    const running = ownUnits(node).filter(({ labels, state }) => state === 'running' && !mayStartAlone(node, labels.instance));
     if (running.length > 0)
       this.#violate(
-        `${node.id} runs instances after a reboot without having read the store: ${running.map((unit) => unit.labels.instance).join(', ')}`,
+        `${node.id} runs instances that need the store after a reboot: ${running.map((unit) => unit.labels.instance).join(', ')}`,
       );
   }
 
@@ -148,14 +148,23 @@ export class Machines {
   }
 }
 
-/** Whether the agent's cached state allows it to stop an instance on its own: in a long outage, or for a restart. */
-function mayStopAlone(node: SimulatedNode, instance: string): boolean {
+function savedAssignment(node: SimulatedNode, instance: string): Assignment | undefined {
   const kept = JSON.parse(node.host.files.read(`/data/${node.id}/state/desired.json`) ?? '{}') as {
     desired?: { assignments?: Assignment[]; leaving?: Assignment[] };
   };
   // For an invalid assignment, the last valid version is in the list `leaving`.
   const all = [...(kept.desired?.assignments ?? []), ...(kept.desired?.leaving ?? [])];
-  const known = all.find((one) => one.instance_id === instance);
+  return all.find((one) => one.instance_id === instance);
+}
+
+function mayStartAlone(node: SimulatedNode, instance: string): boolean {
+  const known = savedAssignment(node, instance);
+  return known?.desired === 'running' && known.stop_after_s === undefined && !known.job;
+}
+
+/** Whether the agent's cached state allows it to stop an instance on its own: in a long outage, or for a restart. */
+function mayStopAlone(node: SimulatedNode, instance: string): boolean {
+  const known = savedAssignment(node, instance);
   return known?.stop_after_s !== undefined || known?.health.restart_after_s !== undefined;
 }
 

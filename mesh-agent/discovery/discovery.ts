@@ -16,7 +16,7 @@ import type { Kind } from '#model/kinds.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
 import { type Access, meshAccessOf } from '#plan/security/access-policy.ts';
 import type { PolicyTarget } from '#plan/security/mtls-policy.ts';
-import { isSlow } from '#plan/shared/observed-instance.ts';
+import { isSlow, mayAnswer } from '#plan/shared/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { type KnownStore, Records } from './record-watch.ts';
 import { noStateFile, type StateFile, stateFile } from './state-file.ts';
@@ -45,7 +45,7 @@ export interface Target {
   stack: string | undefined;
   /** Timeouts and retries that the service defines. */
   traffic: Service['traffic'];
-  /** Ready instances; if there are none, those on lost nodes and those that answer too slowly. */
+  /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. */
   endpoints: Endpoint[];
   /** An instance is starting, and may be ready at any moment. */
   isStarting: boolean;
@@ -414,7 +414,10 @@ function isMissing({ known, exists }: Target): boolean {
 function describeTarget(records: Records, serviceKey: string): Target {
   const found = records.get(serviceKey)?.record as Service | undefined;
   const broken = records.isBroken(serviceKey);
-  const instances = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
+  const saved = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
+  // The file may be from the shutdown of this machine, and the ready instances may be off by now.
+  const hasReturned = (one: ServiceInstance): boolean => records.isFromFile && one.state === 'unhealthy' && one.reason_code === 'rebooting';
+  const instances = saved.map((one): ServiceInstance => (hasReturned(one) ? { ...one, state: 'ready' } : one));
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
   const isExact = found !== undefined && hasEveryPort(found);
   const callable = instances.filter((one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running');
@@ -488,9 +491,7 @@ function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpo
 function preferredOf(instances: readonly ServiceInstance[]): ServiceInstance[] {
   const ready = instances.filter(({ state }) => state === 'ready');
   // If the agent of a node is disconnected, its apps may still run: better than no instance.
-  return ready.length > 0
-    ? ready
-    : instances.filter((one) => isSlow(one) || (one.state === 'unhealthy' && one.reason_code === 'node_lost'));
+  return ready.length > 0 ? ready : instances.filter((one) => isSlow(one) || mayAnswer(one));
 }
 
 function extraOf({ extra_ports: extra = [] }: ServiceInstance, port: number | undefined): InstancePort | undefined {

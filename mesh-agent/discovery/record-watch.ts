@@ -114,6 +114,11 @@ export class Records {
     return this.#source !== 'nothing';
   }
 
+  /** Whether the store has not confirmed the saved records yet. */
+  get isFromFile(): boolean {
+    return this.#source === 'file';
+  }
+
   get isLive(): boolean {
     return this.#source === 'store' && this.#distrust === undefined && this.#mirror?.state() === 'live';
   }

@@ -12,6 +12,7 @@ import { type AnswerHead, type Framing, readAnswerHead, type RequestHead, writeA
 import type { Downstream, RequestUser } from './downstream.ts';
 import type { AnswerUser, Upstream } from './upstream.ts';
 import type { Pool } from './pool.ts';
+import type { Silence } from '#mesh-agent/outbound/silence.ts';
 import type { Followed } from './parser.ts';
 
 export interface ExchangeOptions {
@@ -31,6 +32,10 @@ export interface ExchangeOptions {
   closeAfter: () => boolean;
   /** Time for the head of the response after a complete request, and for each pause while the upstream accepts the request. */
   headTimeoutMs: number;
+  /** For calls to another mesh agent. */
+  silence?: Silence;
+  /** Whether another endpoint would get the request if this one is silent. Otherwise it waits: the network may recover. */
+  mayMove?: () => boolean;
   splice: IdleLimits;
   clock: Clock;
 }
@@ -185,6 +190,13 @@ class Exchange implements RequestUser, AnswerUser {
     this.answerLost(new Error(`no response within ${Math.round(this.#options.headTimeoutMs)} ms`));
   }
 
+  endpointSilent(): void {
+    if (!this.#options.mayMove?.()) return;
+    this.#upstream?.reset();
+    this.#options.downstream.use(undefined);
+    this.#finish({ end: 'unanswered', error: new Error('its machine does not answer'), reused: false, timedOut: true });
+  }
+
   answerLost(error: Error): void {
     if (this.#done) return;
     if (this.#headMs !== undefined) {
@@ -212,6 +224,7 @@ class Exchange implements RequestUser, AnswerUser {
     // The upstream closed the connection between its handshake and now.
     if (!upstream.isUsable) return this.#finish({ end: 'unsent', error: new Error('the connection closed before it was used') });
     upstream.use(this);
+    this.#options.silence?.sent(this);
     this.#waitsSince = this.#options.clock.monotonic();
     upstream.outbox.text(head);
     downstream.read();
@@ -227,6 +240,7 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   #gotHead(): void {
+    this.#options.silence?.ended(this, true);
     this.#upstream?.alarm.clear();
     this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
   }
@@ -268,6 +282,7 @@ class Exchange implements RequestUser, AnswerUser {
   #finish(result: ExchangeResult): void {
     if (this.#done) return;
     this.#done = true;
+    this.#options.silence?.ended(this, false);
     this.#resolve(result);
     this.#options.downstream.countUnread();
   }

@@ -4,8 +4,8 @@ import { checkLiveness, type Verdict } from './liveness.ts';
 
 /** Seconds since the last byte, the last part of a response, and the last ping; pings since that part. */
 const rows: [heardS: number, answeredS: number, pingedS: number | undefined, pings: number, verdict: Verdict][] = [
-  [1, 1, undefined, 0, 'alive'],
-  [4, 4, undefined, 0, 'ping'],
+  [0.5, 0.5, undefined, 0, 'alive'],
+  [1, 1, undefined, 0, 'ping'],
   [4, 4, 1, 1, 'alive'],
   [6, 6, 4, 1, 'silent'],
   [66, 66, 61, 1, 'lost'],

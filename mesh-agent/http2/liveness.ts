@@ -18,7 +18,7 @@ export type Verdict = 'alive' | 'ping' | 'silent' | 'lost';
  * Silence before each ping after the last part of a response. gRPC servers close a connection at the third ping within five minutes of the
  * previous one, unless they have sent data in between.
  */
-const pausesMs = [3000, 30_000, 310_000] as const;
+const pausesMs = [1000, 30_000, 310_000] as const;
 const silentMs = 3000;
 
 /** `lostMs`: how long a ping may stay unanswered. */

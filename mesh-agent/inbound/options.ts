@@ -32,6 +32,8 @@ export interface InboundOptions {
   revoked: () => ReadonlySet<string>;
   /** Whether the service has another instance that accepts calls. */
   hasOther: () => boolean;
+  /** Whether this sidecar follows the store. */
+  hasStore: () => boolean;
   clock: Clock;
   random: Random;
   clients: Clients;

@@ -117,9 +117,10 @@ export class PortDrain {
   }
 
   #waitForQuiet(): void {
-    const { clock, limits } = this.#context;
+    const { clock, hasOther, hasStore, limits } = this.#context;
     const stop = (): void => void this.#stopAccepting();
-    const check = (): void => (this.#state.is === 'called' ? this.#waitForQuiet() : stop());
+    // Without the store no caller learns of the drain: a refusal sends it to another instance, before the app stops.
+    const check = (): void => (this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : stop());
     this.#state = { is: 'quiet', timer: clock.after(limits.drainOpenMs, contain('drain', { destroy: stop }, check)) };
   }
 

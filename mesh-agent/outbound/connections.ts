@@ -7,7 +7,7 @@ import { parseCalledName } from '#model/address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { Transport } from '#plan/security/mtls-policy.ts';
 import type { Refusals } from '#plan/security/refusal-counts.ts';
-import { type Dialled, dial } from './dial.ts';
+import { type Dialled, dial, openTcp } from './dial.ts';
 import { Dials } from './dial-queue.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import { thrownFailure } from '#mesh-agent/io/call-failure.ts';
@@ -17,6 +17,7 @@ import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
+import { Silence } from './silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 
 export interface ConnectionsOptions {
@@ -52,6 +53,7 @@ interface Kept {
   dials: Dials;
   pool: Pool;
   sessions: Sessions;
+  silence: Silence;
 }
 
 const strength = { plain: 0, tls: 1, mtls: 2 } as const satisfies Record<Transport, number>;
@@ -85,7 +87,9 @@ export class Connections {
     const { clock, limits } = this.#options;
     const connect = (): Promise<Socket> => this.open(target, route);
     const options = { connect, idleMs: limits.poolIdleMs, greetingMs: limits.lostMs, lostMs: limits.lostMs, clock, limits };
-    const kept = { target, route, dials: new Dials(), pool: new Pool(options), sessions: new Sessions(options) };
+    const pool = new Pool(options);
+    const silence = new Silence({ connect: () => openTcp(clock, route.address, limits.connectMs), onSilent: () => pool.dropIdle(), clock });
+    const kept = { target, route, dials: new Dials(), pool, sessions: new Sessions(options), silence };
     this.#kept.set(key, kept);
     return kept;
   }

@@ -78,7 +78,7 @@ interface PendingCall {
 
 interface Carrier {
   repeatable: boolean;
-  run: (route: Route, headTimeoutMs: number) => Promise<ExchangeResult>;
+  run: (route: Route, headTimeoutMs: number, mayMove: () => boolean) => Promise<ExchangeResult>;
 }
 
 /** A call waits for a service that had an instance this recently. */
@@ -174,7 +174,10 @@ export class Calls {
     const options = { ...call, unsentBy, dropFromAnswer: noneDropped, splice: limits, clock };
     return this.#carry(target, {
       repeatable: isRepeatable(call.request),
-      run: (route, headTimeoutMs) => exchange({ ...options, headTimeoutMs, pool: this.#connections.keptFor(target, route).pool }),
+      run: (route, headTimeoutMs, mayMove) => {
+        const { pool, silence } = this.#connections.keptFor(target, route);
+        return exchange({ ...options, headTimeoutMs, mayMove, pool, silence });
+      },
     });
   }
 
@@ -248,7 +251,9 @@ export class Calls {
         const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
         // The first attempt gets the whole timeout: node groups timers of the same length.
         const leftMs = repeats === 0 && call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - clock.monotonic();
-        const result = await this.#attempt(target, route, () => run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs))));
+        const hasOther = (): boolean => this.#routing.table(target)?.routes.some(({ key }) => key !== route.key) === true;
+        const mayMove = (): boolean => repeatable && repeats < retries && hasOther();
+        const result = await this.#attempt(target, route, () => run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs)), mayMove));
         if (result.end === 'answered' || result.end === 'cut') return { result, instanceId: route.instanceId, transport: route.transport };
         if (result.end === 'unsent') {
           await this.#tryAnother(call, route, asCallFailure(result.error));

@@ -29,6 +29,7 @@ const catalogue = {
   port_taken: 'retryable',
   unit_broken: 'retryable',
   disk_full: 'retryable',
+  mount_missing: 'retryable',
   process_failed: 'retryable',
   policy_refused: 'terminal',
   filter_failed: 'retryable',

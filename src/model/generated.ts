@@ -289,6 +289,18 @@ export interface Assignment {
   };
   pre_stop?: PreStop;
   /**
+   * Services that are ready before the app starts after a boot, and stop after it in a shutdown.
+   *
+   * @maxItems 32
+   */
+  after?: DnsLabel[];
+  /**
+   * The same for services that only must have started.
+   *
+   * @maxItems 32
+   */
+  after_started?: DnsLabel[];
+  /**
    * Seconds without the store until the agent stops the instance; absent: never.
    */
   stop_after_s?: number;

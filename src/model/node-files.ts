@@ -22,6 +22,7 @@ export function pathsOf(dataDir: string) {
     users: `${dataDir}/state/users.json`,
     namesPorts: `${dataDir}/state/names-ports.json`,
     networks: `${dataDir}/state/networks.json`,
+    addresses: `${dataDir}/state/addresses.json`,
     /** Containers have it as /etc/resolv.conf. */
     resolvConf: `${dataDir}/resolv.conf`,
     /** Content of `run.files`. */

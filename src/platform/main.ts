@@ -11,8 +11,8 @@ import { collectWhenIdle } from './idle-gc.ts';
 /** A program, and how signals end it. */
 export interface MainOptions {
   name: string;
-  /** Resolves to an exit code, or to nothing for 0. */
-  run: (signal: AbortSignal) => Promise<number | void>;
+  /** Resolves to an exit code, or to nothing for 0. After the signal, `takeTime` cancels the forced end. */
+  run: (signal: AbortSignal, takeTime: () => void) => Promise<number | void>;
   /** Time from the first signal to the forced end; 30 s by default. */
   graceMs?: number;
   /** A second signal does not end the program at once, as it must stop its children first. */
@@ -33,13 +33,14 @@ export async function runMain(options: MainOptions): Promise<never> {
   // Node's deprecation warnings address developers: an operator cannot act on them.
   process.noDeprecation = true;
   const stop = new AbortController();
+  let forcedEnd: NodeJS.Timeout | undefined;
   const onSignal = (signal: NodeJS.Signals): void => {
     if (stop.signal.aborted) {
       if (options.hasChildren) return;
       process.exit(exitCodes.failed);
     }
     stop.abort(new Error(`received ${signal}`));
-    setTimeout(() => {
+    forcedEnd = setTimeout(() => {
       process.stderr.write(`${options.name}: still running after ${signal} and the grace period: ending now\n`);
       process.exit(exitCodes.failed);
     }, options.graceMs ?? 30_000).unref();
@@ -56,7 +57,7 @@ export async function runMain(options: MainOptions): Promise<never> {
   setInterval(() => undefined, 3_600_000);
   collectWhenIdle();
   try {
-    const code = await options.run(stop.signal);
+    const code = await options.run(stop.signal, () => clearTimeout(forcedEnd));
     process.exit(code ?? exitCodes.done);
   } catch (thrown) {
     if (stop.signal.aborted && asPhotonError(thrown).code === 'aborted') process.exit(exitCodes.done);

@@ -250,6 +250,8 @@ export interface ObservedProcess {
   state: 'running' | 'exited';
   /** The process runs, and asks to be replaced. */
   isLeaving?: boolean;
+  /** It ended with the machine. */
+  isOfLastBoot?: boolean;
   startedAt: number;
   /** Ms since 1970; absent if unknown. */
   endedAt?: number;

@@ -11,6 +11,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { dockerClient } from './client.ts';
+import { DataRoot } from './data-root.ts';
 import { engineError, isAddressTaken, isSourceMissing, statusOf, wordsOf } from './errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
@@ -131,6 +132,7 @@ class DockerEngine implements ContainerEngine {
   readonly #mounts: ContainerMounts;
   readonly #targets: MountTargets;
   readonly #fills: VolumeFills;
+  readonly #dataRoot: DataRoot;
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
@@ -172,6 +174,7 @@ class DockerEngine implements ContainerEngine {
     this.networks = new DockerNetworks(this.#work, options);
     this.volumes = new DockerVolumes(this.#work, { ...options, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(dockerClient({ socketPath, timeout: fillTimeoutMs }), this.volumes, options.archives);
+    this.#dataRoot = new DataRoot(this.#ask);
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -195,6 +198,7 @@ class DockerEngine implements ContainerEngine {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
     const listed = await this.#listed();
+    await this.#dataRoot.check();
     if (written.length > 0) await this.#pruneFiles(written, listed);
     const units: Unit[] = [];
     const queue = [...listed];
@@ -573,6 +577,7 @@ class DockerEngine implements ContainerEngine {
 
   /** The event stream is down, so cached answers may be outdated. */
   #stopCaching(): void {
+    this.#dataRoot.forget();
     this.#live = false;
     this.#forgetAll();
   }

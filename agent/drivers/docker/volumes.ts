@@ -10,6 +10,7 @@ import { PhotonError } from '#model/errors.ts';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
 import type { EngineVolume, UnitSpec, VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
+import { checkMounted } from '#agent/drivers/host-paths.ts';
 import { labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 
@@ -98,6 +99,8 @@ export class DockerVolumes implements VolumeStore {
       throw new PhotonError('process_failed', `the external volume ${name} does not exist on this node`, {
         next: `Create it there with docker volume create ${name}, or choose its node with placement`,
       });
+    const { device = '', o: options = '' } = found?.Options ?? {};
+    if (isExternal && /\br?bind\b/.test(options) && device.startsWith('/')) await checkMounted({ field: 'volumes', path: device });
     if (isExternal || !found) return undefined;
     if (isPlain(found) && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
     throw new PhotonError('process_failed', `the volume ${name} exists on this node, but the cluster did not create it`, {

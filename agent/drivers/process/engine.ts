@@ -21,7 +21,7 @@ import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
 import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
 import { checkPortFree } from '#agent/drivers/free-port.ts';
-import { type Ceiling, withHostPath } from '#agent/drivers/host-paths.ts';
+import { type Ceiling, checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 
@@ -106,6 +106,7 @@ class ProcessEngine implements Engine {
       const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
       for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
       const launched = await processSpec(spec);
+      if (!spec.isConfined) for (const { source } of spec.volumes) await checkMounted({ field: 'volumes', path: source });
       const volumes = spec.isConfined ? spec.volumes : [];
       await withVolumes(volumes, this.#options.ceiling, (opened) => this.#starter.start(launched, secretEnv, opened));
       this.#errors.delete(instance);

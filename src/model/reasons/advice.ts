@@ -231,6 +231,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   pre_stop: 'nothing: the agent stops the app after the answer',
   pre_stop_failed: 'check pre_stop.path, and the log of the app',
   output_pending: 'nothing: the agent continues by itself',
+  rebooting: ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
+  mount_missing: 'mount it on the node; the agent then starts the app',
   store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,
   crashed: ({ output }) => `read ${output}`,

@@ -78,6 +78,7 @@ export const instanceReasons = {
   pre_stop_failed: row({ problem: 'text' }, ({ problem }) => `${problem}; the app is stopped anyway`),
   output_pending: row({}, () => 'the agent saves the output of the task before it removes the task'),
   vanished: row({}, () => 'its container or process was removed, and not by the agent; the exit code is unknown'),
+  rebooting: row({}, () => 'its machine shuts down or has just booted; the app starts again there'),
   // The store.
   frozen: row(
     { problem: 'text' },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mayCreate, mountPointsIn, unmountedAbove } from './new-directories.ts';
+import { mayCreate, mountPointOfUnit, mountPointsIn, unmountedAbove } from './new-directories.ts';
 
 test('no directory takes the place of a socket, a device, or a file that needs no grant', () => {
   for (const path of ['/etc/timezone', '/var/run/docker.sock', '/dev/ttyUSB0', '/sys/fs/cgroup/x'])
@@ -17,4 +17,9 @@ UUID=1 / ext4 defaults 0 1
   assert.equal(unmountedAbove(['/srv/a', '/mnt/my films/new'], expected, []), '/mnt/my films');
   assert.equal(unmountedAbove(['/mnt/my films/new'], expected, ['/mnt/my films']), undefined);
   assert.equal(unmountedAbove(['/mnt/my films2'], expected, []), undefined);
+});
+
+test('a mount unit names its mount point, and a masked one has none', () => {
+  assert.equal(mountPointOfUnit('[Mount]\nWhat=nas:/films\n#Where=/old\nWhere = /mnt/my films/\n'), '/mnt/my films');
+  assert.equal(mountPointOfUnit(''), undefined);
 });

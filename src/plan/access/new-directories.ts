@@ -20,6 +20,12 @@ export function mountPointsIn(table: string): string[] {
   });
 }
 
+/** The mount point of a mount unit or an automount unit of systemd. */
+export function mountPointOfUnit(unit: string): string | undefined {
+  const point = [...unit.matchAll(/^\s*Where\s*=\s*(\/.*?)\s*$/gm)].at(-1)?.[1];
+  return point === undefined ? undefined : normalizePath(point.replaceAll('%%', '%'));
+}
+
 /** An expected mount point that is not mounted, and has one of these paths. */
 export function unmountedAbove(paths: readonly string[], expected: readonly string[], mounted: readonly string[]): string | undefined {
   return expected.find((point) => point !== '/' && !mounted.includes(point) && paths.some((path) => isWithin(path, point)));

@@ -1,6 +1,6 @@
 // Plans the next safe step of one instance. Pure.
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service asks for it
-// (`stop_after_s`, `health.restart_after_s`, `run.join`). An unreachable engine causes no step. A leaving unit is drained before it is
+// (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes no step. A leaving unit is drained before it is
 // stopped. Without `run.join`, no instance waits for another one.
 import {
   areNamesUnproven,
@@ -9,6 +9,7 @@ import {
   isFilterPending,
   isHostFilterPending,
   isSidecarPending,
+  isSidecarStarting,
   tableOf,
 } from './packet-filter/packet-filter.ts';
 import { confinedCgroupOf } from './packet-filter/confined.ts';
@@ -26,7 +27,7 @@ import { hookStep } from './health/pre-stop.ts';
 import { isOver, listens, outputIsDue, taskEnvironment, taskGate } from './job.ts';
 import { livenessDueMs } from './health/restart-unready.ts';
 import { takenAddresses } from './new-ports.ts';
-import { frozen } from './outage.ts';
+import { frozen, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from './service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from './snapshot.ts';
 import { isConfined, userOf } from './process-users.ts';
@@ -58,7 +59,8 @@ export function drainEndsAt(work: LocalInstance): number | undefined {
   return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
 }
 
-function drained(work: LocalInstance, monotonicMs: number): boolean {
+/** Whether its connections have ended, or its time for them. */
+export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
   const since = work.memory.drainingSinceMs;
   if (!serves(work) && work.origin === 'assigned') return true;
   if (since === undefined) return false;
@@ -77,7 +79,7 @@ export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
   const { value: unit } = work.unit;
   // A managed instance is gone without its unit. For an app that the agent does not run, the drain must end first.
   if (!unit && driverOf(work.assignment)) return 'gone';
-  if (!drained(work, monotonicMs)) return 'draining';
+  if (!isDrained(work, monotonicMs)) return 'draining';
   return unit ? 'stopping' : 'gone';
 }
 
@@ -85,7 +87,7 @@ function phaseInOutage(work: LocalInstance, monotonicMs: number): Phase {
   if (!work.unit.known) return 'unknown';
   if (work.unit.value?.state !== 'running') return 'halted';
   if (work.outage === 'stay') return 'desired';
-  return drained(work, monotonicMs) ? 'halting' : 'draining';
+  return isDrained(work, monotonicMs) ? 'halting' : 'draining';
 }
 
 /** Milliseconds until this instance needs another plan; undefined if time alone changes nothing. */
@@ -118,18 +120,20 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
     return blocked(snapshot.engines[driver] ? silent : driverOff(work.assignment, driver));
   }
   const at: Position = { snapshot, work, driver, unit: work.unit.value, blocked };
+  const halt = snapshot.isShuttingDown ? reasonOf('rebooting') : storeOutage(work);
+  const whyHalted = snapshot.isShuttingDown ? shutdownCause : sentenceOf(halt);
   switch (phaseOf(work, snapshot.monotonicMs)) {
     case 'desired':
-      return stepsTowardsRunning(at);
+      return snapshot.isShuttingDown ? blocked(halt) : stepsTowardsRunning(at);
     case 'stopping':
       if (snapshot.trustLevel === 'trusted') return stepsTowardsGone(at);
-      return work.outage === 'stop' ? stepsTowardsStop(at, sentenceOf(storeOutage(work))) : blocked(frozen(snapshot));
+      return work.outage === 'stop' ? stepsTowardsStop(at, whyHalted) : blocked(frozen(snapshot));
     case 'draining':
       return blocked(reasonOf('draining'), dueInMs(work, snapshot.monotonicMs));
     case 'halting':
-      return stepsTowardsStop(at, sentenceOf(storeOutage(work)));
+      return stepsTowardsStop(at, whyHalted);
     case 'halted':
-      return blocked(storeOutage(work));
+      return blocked(halt);
     case 'gone':
     case 'unknown':
       return { actions: [], blocked: [] };
@@ -181,15 +185,10 @@ function stepsTowardsRunning(at: Position): Steps {
       const { restarting } = work.memory;
       return restarting ? { actions: [stopUnit(at, unit, sentenceOf(restarting.reason))], blocked: [] } : { actions: [], blocked: [] };
     }
-    case 'created': {
-      const gate = startGate(at);
-      if (gate) return blocked(gate);
-      return {
-        actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: false, reason: 'created but not started' }],
-        blocked: [],
-      };
-    }
+    case 'created':
+      return firstStart(at, unit, 'created but not started');
     case 'exited': {
+      if (work.isResting) return firstStart(at, unit, 'the machine has booted');
       const crash = work.memory.crash;
       const remainingMs = crash ? crash.retryAt - snapshot.monotonicMs : 0;
       const why = crash && sentenceOf(crash.reason);
@@ -202,6 +201,11 @@ function stepsTowardsRunning(at: Position): Steps {
       return { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: true, reason }], blocked: [] };
     }
   }
+}
+
+function firstStart(at: Position, unit: Unit, reason: string): Steps {
+  const gate = startGate(at);
+  return gate ? at.blocked(gate) : { actions: [{ ...about(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
 }
 
 /** A previous sidecar may keep its ports for a moment. */
@@ -231,8 +235,8 @@ function isBroken({ snapshot, work }: Position): boolean {
 }
 
 /**
- * The first start waits for the rules of its bridge, for a certificate, without which the sidecar can't identify the app to other services,
- * and for a sidecar that answers its first DNS query.
+ * The first start, also that after a boot, waits for the rules of its bridge, for a certificate, without which the sidecar can't identify
+ * the app to other services, and for a sidecar that answers its first DNS query.
  */
 function startGate(at: Position): Reason | undefined {
   const { snapshot, work } = at;
@@ -245,8 +249,15 @@ function startGate(at: Position): Reason | undefined {
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
   const certificate = snapshot.mesh.certificates.get(service);
-  if (!certificate || certificate.state === 'expired') return reasonOf('certificate_pending', { service });
-  if ((network?.bridge !== undefined || run.network === 'host') && isSidecarPending(snapshot, service)) return reasonOf('sidecar_pending');
+  // Without the store no controller signs, and an app that ran before may serve its published ports.
+  const awaitsCertificate = !work.isResting || snapshot.trustLevel === 'trusted';
+  if (awaitsCertificate && (!certificate || certificate.state === 'expired')) return reasonOf('certificate_pending', { service });
+  const asksSidecar = network?.bridge !== undefined || run.network === 'host';
+  // After a boot the sidecar of the node starts too, and processes call it at once.
+  const isPending = work.isResting
+    ? (awaitsCertificate || snapshot.mesh.files.has(service)) && isSidecarStarting(snapshot, service)
+    : asksSidecar && isSidecarPending(snapshot, service);
+  if (isPending) return reasonOf('sidecar_pending');
   return taskGate(snapshot, work.assignment);
 }
 

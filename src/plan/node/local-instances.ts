@@ -1,5 +1,6 @@
 // Lists every instance that is assigned to this node, or has left something here. Pure.
 import type { Assignment, DriverName } from '#model/generated.ts';
+import { dependenciesOf } from '#model/defaults.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
@@ -8,9 +9,10 @@ import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type Joining, withJoins } from './containers/joins.ts';
-import { type Outage, outageOf } from './outage.ts';
+import { runKey } from './health/health.ts';
+import { hasFailedToStop, type Outage, outageOf } from './outage.ts';
 import { ownPortOf } from './service-addresses.ts';
-import { type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
+import { instanceKey, type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
 import { reservedBy } from '#plan/access/reserved.ts';
 
 /** One instance on this node: its assignment, and what the agent observes and remembers of it. */
@@ -25,15 +27,17 @@ export interface LocalInstance {
   /** The value is undefined if there is no unit, as for every instance that the agent does not run. */
   unit: Observed<Unit | undefined>;
   memory: InstanceMemory;
-  /** Whether it stops until the store is reachable again. */
+  /** Whether it stops until the store is reachable again, or until the machine has booted. */
   outage: Outage;
+  /** Set if its app has not run since the machine has booted. */
+  isResting?: true;
   /** Why it may not start. A registered app that is refused has no `app` in its assignment, so that nothing connects to it. */
   refusal?: Reason;
   /** Only with `run.join`, while its engine answers. */
   joining?: Joining;
 }
 
-/** halting, halted: the agent stops it, or has stopped it, until the store is reachable again. */
+/** halting, halted: the agent stops it, or has stopped it, for an outage of the store or a shutdown. */
 export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
 
 function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit | undefined> {
@@ -102,6 +106,34 @@ function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalIns
   return { assignment: assignment.managed ? limited : unreached, refusal };
 }
 
+/** `run`: see `DesiredState.resting`. */
+function isResting(run: string | null | undefined, observed: LocalInstance['unit']): boolean {
+  const unit = observed.known ? observed.value : undefined;
+  if (run === undefined || unit?.state === 'running') return false;
+  return unit?.state !== 'exited' || run === null || run === runKey(unit);
+}
+
+/** During a shutdown, an instance serves until the apps of this node that depend on it have ended. Those of a cycle stop together. */
+function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): LocalInstance[] {
+  const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
+  const neededBy = (service: string): Set<string> => {
+    const needed = new Set([service]);
+    for (const name of needed)
+      for (const one of byService.get(name) ?? []) for (const next of dependenciesOf(one.assignment)) needed.add(next);
+    return needed;
+  };
+  const needs = new Map([...byService.keys()].map((service) => [service, neededBy(service)]));
+  const runs = ({ name, unit }: LocalInstance): boolean =>
+    unit.known && unit.value?.state === 'running' && !hasFailedToStop(snapshot, instanceKey(name));
+  const running = work.filter(runs).map(({ assignment }) => assignment.service);
+  return work.map((one) => {
+    const { desired, service } = one.assignment;
+    const isNeeded = running.some((other) => needs.get(other)?.has(service) && !needs.get(service)?.has(other));
+    const stays = isNeeded && desired === 'running' && one.origin !== 'leaving' && one.outage !== 'stop';
+    return { ...one, outage: stays ? 'stay' : 'stop' };
+  });
+}
+
 /** Everything that is assigned to this node or still exists here, in a stable order. */
 export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   const work = new Map<string, LocalInstance>();
@@ -109,7 +141,9 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
     if (work.has(name)) return;
     const outage = outageOf(snapshot, assignment);
     const memory = snapshot.memory.get(name) ?? {};
-    work.set(name, { name, origin, unit: unitOf(snapshot, assignment), memory, outage, ...admitted(snapshot, assignment) });
+    const unit = unitOf(snapshot, assignment);
+    const rest = isResting(snapshot.resting?.[name], unit) && { isResting: true as const };
+    work.set(name, { name, origin, unit, memory, outage, ...rest, ...admitted(snapshot, assignment) });
   };
   for (const assignment of snapshot.assignments) add(assignment, 'assigned');
   for (const assignment of snapshot.leaving) add(assignment, snapshot.broken.has(instanceName(assignment)) ? 'broken' : 'leaving');
@@ -126,7 +160,7 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   }
   const sorted = [...work.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   return withJoins(
-    sorted,
+    snapshot.isShuttingDown ? inShutdown(snapshot, sorted) : sorted,
     snapshot.nowMs,
     ({ assignment }) => workloadOfAssignment(assignment, reservedBy(snapshot.grants)).access.length > 0,
   );
@@ -137,7 +171,7 @@ export function isLeaving(work: LocalInstance): boolean {
   return work.origin === 'leaving' || (work.origin === 'assigned' && work.assignment.desired !== 'running');
 }
 
-/** Whether its connections must end, for good or until the store is reachable again. */
+/** Whether its connections must end, for good or for an outage. */
 export function isEnding(work: LocalInstance): boolean {
   return isLeaving(work) || work.outage === 'stop';
 }

@@ -29,6 +29,10 @@ export interface DesiredState {
   begun?: string[];
   /** Exit codes of apps that stay ended, by `service/instance`. */
   ended?: Record<string, number>;
+  /** Set if it was saved before this boot, and the agent has not trusted the store since. */
+  isFromLastBoot?: true;
+  /** The apps that have not run since the boot, by `service/instance`, with their last run; null until their unit was observed. */
+  resting?: Record<string, string | null>;
   /** Of the services with assignments. */
   grants?: Grant[];
   table?: IngressTable;
@@ -61,6 +65,9 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
   }
   const table = seen.table === 'broken' ? before?.table : seen.table;
   const known = new Set([...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName));
+  const added = seen.assignments.filter((one) => !known.has(instanceName(one)));
+  // Those that were assigned while the machine was off start in order too.
+  const resting = { ...(before?.isFromLastBoot && atRest(added)), ...before?.resting };
   const sinceThen = new Set(before?.untouched);
   const untouched = [...seen.assignments, ...leaving.values()].flatMap((assignment) => {
     const [driver, name] = [driverOf(assignment), instanceName(assignment)];
@@ -75,10 +82,33 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     ...(untouched.length > 0 && { untouched: untouched.sort() }),
     ...(before?.begun && { begun: before.begun }),
     ...(before?.ended && { ended: before.ended }),
+    ...(Object.keys(resting).length > 0 && { resting }),
     ...(grants.length > 0 && { grants }),
     ...(table && { table }),
     ...(seen.table === 'broken' && !table && { tableUnknown: true }),
   };
+}
+
+function atRest(assignments: readonly Assignment[]): Record<string, null> {
+  return Object.fromEntries(assignments.filter((one) => driverOf(one) && !one.job).map((one) => [instanceName(one), null]));
+}
+
+/** The desired state that was saved in a previous boot. */
+export function afterBoot(saved: DesiredState): DesiredState {
+  return { ...saved, isFromLastBoot: true, resting: atRest([...saved.assignments, ...saved.leaving]) };
+}
+
+/** Removes the apps that have started since the boot. Adds those that a shutdown has stopped: a soft reboot keeps the boot id. */
+export function withResting(desired: DesiredState, work: readonly LocalInstance[], isShuttingDown = false): DesiredState {
+  const { resting: before = {}, ...rest } = desired;
+  const runs = work.flatMap(({ isResting, memory, name, unit }) => {
+    const run = unit.known && unit.value?.state === 'exited' ? runKey(unit.value) : '';
+    if (isResting) return [[name, unit.known ? run : (before[name] ?? null)] as const];
+    return isShuttingDown && memory.halted === run ? [[name, run] as const] : [];
+  });
+  const resting = Object.fromEntries(runs);
+  if (sameJson(resting, before)) return desired;
+  return runs.length > 0 ? { ...rest, resting } : rest;
 }
 
 /** Removes instances that left and of which nothing remains. */
@@ -123,6 +153,7 @@ export function remember(
       memory.drainBeganAt = drainBeganAt;
     }
     if (ending && inbound !== undefined) memory.inbound = inbound;
+    if (one.isResting && snapshot.trustLevel !== 'waiting') memory.restingSinceMs = one.memory.restingSinceMs ?? snapshot.monotonicMs;
     if (listening) memory.listening = listening;
     const probe = probeStateOf(one, probes.get(one.name), snapshot.monotonicMs);
     if (probe) memory.probe = probe;
@@ -137,7 +168,7 @@ export function remember(
     if (!isLeaving(one)) Object.assign(memory, endAfter(snapshot, one, restarting !== undefined));
     const mayStayEnded = memory.endedWith !== undefined || memory.watch === 'undecided';
     const unit = one.unit.known ? one.unit.value : undefined;
-    if (!isLeaving(one) && unit?.state === 'exited' && !end && !mayStayEnded) {
+    if (!isLeaving(one) && unit?.state === 'exited' && !end && !mayStayEnded && !one.isResting) {
       // A unit that the agent stopped itself has not crashed.
       if (one.outage !== 'none' || one.memory.halted === runKey(unit)) memory.halted = runKey(unit);
       else memory.crash = afterCrash(crash, unit, snapshot.monotonicMs, chance(), restarting?.reason);

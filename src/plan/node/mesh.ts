@@ -298,7 +298,9 @@ function stepsOfService(snapshot: NodeSnapshot, service: string, list: readonly 
   const onDisk = mesh.files.get(service);
   if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
   // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no new calls.
-  const ours = snapshot.trustLevel === 'trusted' || list.some(({ work }) => work.outage === 'stop');
+  // After a boot, the file has the drain of the shutdown.
+  const mayChange = list.some(({ work }) => work.outage === 'stop' || work.isResting);
+  const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
   const desired = ours ? configText(snapshot, service, list) : onDisk;
   if (desired === undefined) {
     if (onDisk === undefined) blocked.push({ key, ...explain('network_pending', { service }) });

@@ -4,6 +4,8 @@
 import { explainReason, reasonOfFailure } from '#model/reasons.ts';
 import { type LocalInstance, localInstancesOf, type Steps } from './local-instances.ts';
 import { planImages } from './images/unused-images.ts';
+import { inBootOrder } from './boot.ts';
+import { planShutdown } from './shutdown.ts';
 import { planCaddy, routesDueInMs, uncertifiedHosts } from './caddy.ts';
 import { identityProblem, planIdentity } from './certificates/node-certificate.ts';
 import { dueInMs, planInstance } from './instance.ts';
@@ -18,6 +20,7 @@ import { planTrust } from './certificates/trust-bundle.ts';
 
 /** All actions that the agent can take now, and what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
 export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] = localInstancesOf(snapshot)): NodePlan {
+  const shutdown = snapshot.isShuttingDown ? planShutdown(snapshot, work) : undefined;
   const parts: Steps[] = [
     planTrust(snapshot),
     planIdentity(snapshot),
@@ -25,9 +28,9 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
     planResolvConf(snapshot),
     planNetworks(snapshot, work),
     planMesh(snapshot, work),
-    planSidecars(snapshot),
-    ...work.map((one) => planInstance(snapshot, one)),
-    planCaddy(snapshot),
+    shutdown?.sidecars ?? planSidecars(snapshot),
+    ...work.map((one) => inBootOrder(snapshot, work, one, planInstance(snapshot, one))),
+    shutdown?.caddy ?? planCaddy(snapshot),
   ];
   parts.push(
     planImages(
@@ -70,12 +73,16 @@ export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstan
     due.push(...[leftMs, renewInMs].filter((ms) => ms > 0 && ms < soonMs));
   }
   if (snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity)) due.push(joinedAgainMs);
+  if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting')) due.push(rebootAgainMs);
   if (uncertifiedHosts(snapshot.caddy).length > 0) due.push(certifiedAgainMs);
   return due.length === 0 ? undefined : Math.min(...due);
 }
 
 /** Later changes are noticed by the agent's regular passes, and timers can't run for months. */
 const soonMs = 60_000;
+
+/** How often a node checks whether a wait of its shutdown or its boot is over. */
+const rebootAgainMs = 1000;
 
 /** How often a node without a valid certificate checks for a new one. */
 const joinedAgainMs = 5000;

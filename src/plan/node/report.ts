@@ -66,6 +66,8 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   if (record.state === 'draining' || watch === 'undecided') return kept;
   if (endedWith === 0) return { state: 'completed' };
   if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
+  if (snapshot.isShuttingDown && work.outage === 'stop') return notReady(record, reasonFields(reasonOf('rebooting')));
+  if (work.isResting && record.state !== 'starting') return notReady(record, whyResting(waits));
   if (driverOf(work.assignment)) {
     if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
     // Probes of the app do not need the engine.
@@ -73,6 +75,8 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
     const unit = work.unit.value;
     if (!unit || unit.state === 'created') return notReady(record, waits);
     const { crash, halted, restarting } = work.memory;
+    if (work.isResting) return notReady(record, waits);
+    if (unit.state === 'exited' && snapshot.isShuttingDown) return unhealthy(reasonOf('rebooting'));
     if (unit.state === 'exited' && halted !== undefined)
       return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
     if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
@@ -81,12 +85,23 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   return verdictOfProbe(snapshot, work, record);
 }
 
+/** The wait for the sidecar is part of each boot. */
+function whyResting(waits: ReasonFields | undefined): ReasonFields {
+  return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending' ? reasonFields(reasonOf('rebooting')) : waits;
+}
+
+/** Whether the agent would report an instance as ready now. */
+export function isReadyHere(snapshot: NodeSnapshot, work: LocalInstance): boolean {
+  const runs = !driverOf(work.assignment) || (work.unit.known && work.unit.value?.state === 'running');
+  return runs && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
+}
+
 function unhealthy(reason: Reason): Verdict {
   return { state: 'unhealthy', ...reasonFields(reason) };
 }
 
 /** An instance that is not ready: starting if it never was ready, otherwise unhealthy. */
-function notReady(record: ServiceInstance, reason: ReasonFields | undefined): Verdict {
+function notReady(record: Verdict, reason: ReasonFields | undefined): Verdict {
   return { state: record.state === 'starting' ? 'starting' : 'unhealthy', ...reason };
 }
 
@@ -114,7 +129,7 @@ function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstan
   return behind && reasonFields(reasonOf(found.reason, { service, problem: behind.message, advice: behind.facts?.advice }));
 }
 
-function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: ServiceInstance): Verdict {
+function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Verdict): Verdict {
   const { probe } = work.memory;
   const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
   const { app, health } = work.assignment;
@@ -134,6 +149,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ser
       // Callers use it, as a previous agent reported it as ready. It stays so until this agent has seen enough failures.
       const isCalled = record.state === 'ready' || record.reason_code === 'node_lost';
       if (isCalled && !work.memory.crash && probe.failures < limit) return kept;
+      // It has not failed yet after a boot, and callers may use it.
+      if (record.reason_code === 'rebooting' && probe.failures < limit) return kept;
       const counted = probe.failures > 0 || record.state !== 'starting';
       if (!counted) return notReady(record, undefined);
       const enough = record.state !== 'starting' || probe.failures >= limit;

@@ -1,7 +1,7 @@
 // The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
 // Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
 import type { ErrorFacts } from '#model/errors.ts';
-import type { Assignment, CertificateAuthorities, DriverName, Grant, IngressTable, NodePolicy } from '#model/generated.ts';
+import type { Assignment, CertificateAuthorities, DriverName, Grant, IngressTable, NodePolicy, ServiceInstance } from '#model/generated.ts';
 import type { Reason } from '#model/reasons.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
@@ -15,7 +15,7 @@ export type Observed<T> = { known: true; value: T } | { known: false; reason: st
 
 /**
  * How far the agent trusts the store. `trusted`: it has a live, complete mirror of its own cluster. `frozen`: the store is unreachable or
- * not trusted, and the agent keeps the last trusted assignments. `waiting`: the agent has no state yet.
+ * not trusted, and the agent keeps the last trusted assignments. `waiting`: the agent has no state yet, or tries the store after a boot.
  */
 export type TrustLevel = 'trusted' | 'frozen' | 'waiting';
 
@@ -127,8 +127,10 @@ export interface InstanceMemory {
   probe?: ProbeState;
   /** Set while the agent restarts it. */
   restarting?: Restart;
-  /** The unit run that the agent stopped because the store was unreachable. */
+  /** The unit run that the agent stopped because the store was unreachable, or for a shutdown. */
   halted?: string;
+  /** Since when it could start after a boot, monotonic ms. */
+  restingSinceMs?: number;
   /** The exit code of an app that stays ended, because of `run.restart_policy`. */
   endedWith?: number;
   /** Set if the last pass saw the engine of an app that may stay ended. `undecided`: it has exited during an action. */
@@ -268,6 +270,13 @@ export interface NewPort {
   port: number;
 }
 
+/** An instance of a service that an app waits for after a boot. */
+export interface DependencyView {
+  record: ServiceInstance;
+  /** False if nothing listens at its port: after a power cut, its record stays ready until its node is lost. */
+  isReachable: boolean;
+}
+
 /** Everything that `planNode` reads. */
 export interface NodeSnapshot {
   nowMs: number;
@@ -285,6 +294,13 @@ export interface NodeSnapshot {
    * trusted.
    */
   storeOutage: { forMs: number; triedForMs: number };
+  /** Set until the agent has trusted the store in this boot. */
+  isFromLastBoot?: boolean;
+  isShuttingDown?: boolean;
+  /** As in `DesiredState`. */
+  resting?: Readonly<Record<string, string | null>>;
+  /** Of `awaitedServices`, once they are read. */
+  dependencies?: ReadonlyMap<string, readonly DependencyView[]>;
   /** What the agent's configuration allows. */
   policy: NodePolicy;
   /** Ports of the cluster's programs on this machine, with their names. No app gets them, also while these programs are stopped. */
@@ -380,9 +396,9 @@ export type NodeAction =
   | (Act<'prune_certificates'> & { directories: string[] })
   /** `replaces`: the running sidecar hands over its ports. `restart`: the previous one has exited. */
   | (Action<'start_sidecar'> & { process: string; service?: string; replaces: boolean; restart: boolean })
-  | (Action<'stop_sidecar'> & { process: string })
+  | (Action<'stop_sidecar'> & { process: string; isForShutdown?: true })
   | (Action<'start_caddy'> & { restart: boolean })
-  | Action<'stop_caddy'>
+  | (Action<'stop_caddy'> & { isForShutdown?: true })
   | (Action<'put_routes'> & CaddyWrite & { revision: number })
   | Action<'remove_routes'>;
 

@@ -15,6 +15,11 @@ export function isSlow({
   return state === 'unhealthy' && code === 'probe_failed' && details?.['timeout_ms'] !== undefined;
 }
 
+/** Whether an instance is unhealthy only because of its node, which is lost or reboots: its app may run. */
+export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, 'state' | 'reason_code'>): boolean {
+  return state === 'unhealthy' && (code === 'node_lost' || code === 'rebooting');
+}
+
 /** The observed fields of a record or report, without absent ones. */
 export function observedPart(record: ServiceInstance | InstanceReport): ObservedInstance {
   const {

@@ -11,7 +11,15 @@ import { assignmentOf, type Why } from './parts.ts';
 /** Reasons after which the agent restarts an app. */
 export const crashes: ReadonlySet<string> = new Set(['exited', 'out_of_memory', 'start_failed', 'restarting']);
 /** Failures that the agent retries. */
-const failures: readonly ErrorCode[] = ['image_missing', 'port_taken', 'unit_broken', 'process_failed', 'engine_failed', 'disk_full'];
+const failures: readonly ErrorCode[] = [
+  'image_missing',
+  'port_taken',
+  'unit_broken',
+  'process_failed',
+  'engine_failed',
+  'disk_full',
+  'mount_missing',
+];
 
 /** Adds the agent's next step for an instance that is not ready. Returns the time of a restart if the event of the crash contains it. */
 export function followAttempt(

@@ -1,12 +1,59 @@
-// Finds disks of /etc/fstab that are not mounted.
-import { readFile, realpath } from 'node:fs/promises';
-import { mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
+// Finds file systems of /etc/fstab and of systemd's mount units that are not mounted.
+import { readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { normalizePath } from '#model/path.ts';
+import { mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
 
-/** The mount point of such a disk that has one of these paths. Throws if a table can't be read. */
-export async function unmountedDiskOf(paths: readonly string[], table = '/etc/fstab'): Promise<string | undefined> {
-  const listed = await readFile(table, 'utf8').catch((error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? '' : Promise.reject(error),
+/** Those of the administrator. A distribution also ships units that it does not use, such as tmp.mount. */
+const unitDirectories = ['/etc/systemd/system', '/run/systemd/system', '/usr/local/lib/systemd/system'];
+
+function unlessMissing<T>(reading: Promise<T>, otherwise: T): Promise<T> {
+  return reading.catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? otherwise : Promise.reject(error)));
+}
+
+async function pointsOfUnits(directory: string): Promise<string[]> {
+  const names = (await unlessMissing(readdir(directory), [])).filter((name) => /\.(auto)?mount$/.test(name));
+  // A unit with a password is readable only for root.
+  const units = await Promise.all(names.map((name) => readFile(join(directory, name), 'utf8').catch(() => '')));
+  return units.flatMap((unit) => mountPointOfUnit(unit) ?? []);
+}
+
+/** The kernel's table of mounts. */
+export function readMounts(): Promise<string> {
+  return readFile('/proc/self/mounts', 'utf8');
+}
+
+/**
+ * The mount point of such a file system that has one of these paths. `before`: the table from before the caller opened them, so that no
+ * mount counts that has covered them since. Throws if a table can't be read.
+ */
+export async function unmountedDiskOf(paths: readonly string[], table = '/etc/fstab', before?: string): Promise<string | undefined> {
+  const listed = mountPointsIn(await unlessMissing(readFile(table, 'utf8'), ''));
+  const points = [...listed, ...(await Promise.all(unitDirectories.map(pointsOfUnits))).flat()];
+  const now = await readMounts();
+  // Resolving a mounted point could hang with its server.
+  const isListed = new Set(mountPointsIn(now));
+  const expected = await Promise.all(points.map(async (point) => (isListed.has(point) ? point : realpath(point).catch(() => point))));
+  // autofs only holds the place of a file system that is mounted on demand.
+  const mounted = mountPointsIn(now.replaceAll(/^\S+ \S+ autofs .*$/gm, ''));
+  return unmountedAbove(paths, expected, mounted) ?? unmountedAbove(paths, expected, mountPointsIn(before ?? now));
+}
+
+/** The same for the agent. If it is not root, it may not read /etc/fstab, and must still run apps. */
+export function missingMountAbove(paths: readonly string[], before?: string): Promise<string | undefined> {
+  return unmountedDiskOf(paths, undefined, before).catch((error: NodeJS.ErrnoException) =>
+    error.code === 'EACCES' ? undefined : Promise.reject(error),
   );
-  const expected = await Promise.all(mountPointsIn(listed).map((point) => realpath(point).catch(() => point)));
-  return unmountedAbove(paths, expected, mountPointsIn(await readFile('/proc/self/mounts', 'utf8')));
+}
+
+/** The same for one path, after a first access has started its mount on demand. */
+export async function missingMountOf(path: string): Promise<string | undefined> {
+  await stat(`${path}/.`).catch(() => undefined);
+  return missingMountAbove([normalizePath(path), await resolved(normalizePath(path))]);
+}
+
+/** Without the links in the part that exists. */
+function resolved(path: string): Promise<string> {
+  const parent = join(path, '..');
+  return realpath(path).catch(async () => (parent === path ? path : join(await resolved(parent), path.slice(parent.length))));
 }

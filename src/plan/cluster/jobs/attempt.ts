@@ -99,6 +99,7 @@ const startFailures = [
   'engine_failed',
   'port_taken',
   'unit_broken',
+  'mount_missing',
   'driver_off',
   'policy_refused',
   'grant_missing',

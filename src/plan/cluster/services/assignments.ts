@@ -154,9 +154,15 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   };
 }
 
-/** How the agent ends an instance. This belongs to the service, not to its revision. */
-export function endingOf({ pre_stop, disconnect }: Service): Pick<Assignment, 'pre_stop' | 'stop_after_s'> {
-  return { ...(pre_stop && { pre_stop }), ...(disconnect?.stop_after_s !== undefined && { stop_after_s: disconnect.stop_after_s }) };
+/** How the agent ends an instance, and its order in a reboot. This belongs to the service, not to its revision. */
+export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'pre_stop' | 'stop_after_s'> {
+  const { after, after_started, disconnect, pre_stop } = service;
+  return {
+    ...(after && { after }),
+    ...(after_started && { after_started }),
+    ...(pre_stop && { pre_stop }),
+    ...(disconnect?.stop_after_s !== undefined && { stop_after_s: disconnect.stop_after_s }),
+  };
 }
 
 /** An assignment for an app that the operator starts: the agent only runs its sidecar and its probe. */
@@ -261,7 +267,7 @@ export function healthNow(service: Service, { health, protocol }: Assignment): A
 
 /** The updated assignment; its identity and its run spec stay. */
 export function refreshed(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
-  const { pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
+  const { after: _after, after_started: _started, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
   const next: Assignment = {
     ...rest,
     ...(assignment.managed && endingOf(service)),

@@ -122,7 +122,8 @@ function desiredAssignment(
   const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
   const hasDigest = record.image_digest !== undefined || digest === undefined;
   const ending = record.managed ? endingOf(service) : {};
-  const ends = sameJson({ pre_stop: record.pre_stop, stop_after_s: record.stop_after_s }, ending);
+  const { after, after_started, pre_stop, stop_after_s } = record;
+  const ends = sameJson({ after, after_started, pre_stop, stop_after_s }, ending);
   if (
     running &&
     meshed &&

@@ -8,7 +8,7 @@ import { runKey } from './health.ts';
 /** What the agent remembers of the app's end after this snapshot. `isRestarting`: the agent has stopped it, to start it again. */
 export function endAfter(
   { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
-  { assignment, joining, memory, name, outage, unit: observed }: LocalInstance,
+  { assignment, isResting, joining, memory, name, outage, unit: observed }: LocalInstance,
   isRestarting: boolean,
 ): Pick<InstanceMemory, 'endedWith' | 'watch'> {
   const { restart_policy: policy = 'always' } = assignment.run ?? {};
@@ -24,7 +24,7 @@ export function endAfter(
   const isFinal = unit.state === 'exited' && exitCode !== undefined && !unit.error && (exitCode === 0 || policy === 'never');
   if (!isFinal) return { watch: 'on' };
   if (before !== undefined) return { endedWith: exitCode, watch: 'on' };
-  const isStopped = isRestarting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
+  const isStopped = isRestarting || isResting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
   if (!memory.watch || isStopped) return { watch: 'on' };
   // The running action may have stopped the unit, to replace it.
   return busy.has(instanceKey(name)) ? { watch: 'undecided' } : { endedWith: exitCode, watch: 'on' };

@@ -131,9 +131,14 @@ export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: 
  * Whether a new container must not start yet, because the sidecar of its service does not answer DNS queries. If that sidecar fails, the
  * node has a condition, and the container starts without names.
  */
-export function isSidecarPending({ mesh, names, waits }: NodeSnapshot, service: string): boolean {
+export function isSidecarPending(snapshot: NodeSnapshot, service: string): boolean {
   // The sidecar of a whole node already runs, and learns of a service while its container is created.
-  if (!names || mesh.isolation === 'node' || mesh.served.has(service) || !mesh.processes.known) return false;
+  return snapshot.names !== undefined && snapshot.mesh.isolation !== 'node' && isSidecarStarting(snapshot, service);
+}
+
+/** Whether the sidecar does not serve a service yet, and has not failed. */
+export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string): boolean {
+  if (mesh.served.has(service) || !mesh.processes.known) return false;
   const process = meshProcessOf(mesh.isolation, service);
   const isDown = (mesh.processes.value.get(process)?.failures ?? 0) >= downAfterExits;
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
@@ -197,7 +202,7 @@ function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot
   const { isLocal, table, written } = packetFilter.view.value;
   const [previous = table === 'absent' ? noOtherRules : ''] = written?.rules.split(new RegExp(`${localHeading}|${confinedHeading}`)) ?? [];
   // Rules from the saved desired state are better than none.
-  const mayChange = snapshot.trustLevel === 'trusted' || previous === noOtherRules;
+  const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || previous === noOtherRules;
   const others = (mayChange ? rulesOf(snapshot, packetFilter) : undefined) ?? previous;
   // Confined processes also start without the store and without Docker. The table may then have the other rules of a previous agent.
   const isPartial = others === '' || others === noOtherRules;

@@ -1,0 +1,43 @@
+// Checks that Docker runs on its real data directory: without the mount it shows no container, and would create empty volumes.
+// Guarantees: Docker reads the directory only at its start, so a mount that arrives later counts only after Docker's restart.
+import { readFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import type Docker from 'dockerode';
+import { PhotonError } from '#model/errors.ts';
+import { missingMountOf } from '#platform/system/fstab.ts';
+import { engineError } from './errors.ts';
+
+export class DataRoot {
+  readonly #docker: Docker;
+  #isChecked = false;
+  /** The mount that was missing, and the dockerd that ran without it. */
+  #missed: { point: string; pid: string } | undefined;
+
+  constructor(docker: Docker) {
+    this.#docker = docker;
+  }
+
+  /** Throws `mount_missing` and engine_*. */
+  async check(): Promise<void> {
+    if (this.#isChecked) return;
+    const pid = await readFile('/run/docker.pid', 'utf8').catch(() => undefined);
+    const point = (await this.#missingMount()) ?? (this.#missed?.pid === pid ? this.#missed?.point : undefined);
+    this.#isChecked = point === undefined;
+    if (point === undefined) return;
+    if (pid !== undefined) this.#missed = { point, pid };
+    throw new PhotonError('mount_missing', `Docker has started without its data: ${point} was not mounted`, {
+      next: `On the node: mount ${point}; systemctl restart docker. To make Docker wait at each boot, add RequiresMountsFor=${point} to docker.service`,
+    });
+  }
+
+  /** Call if Docker may have restarted. */
+  forget(): void {
+    this.#isChecked = false;
+  }
+
+  async #missingMount(): Promise<string | undefined> {
+    const asked = this.#docker.info().catch((error: unknown) => Promise.reject(engineError(error, 'read the data directory of Docker')));
+    const { DockerRootDir: root, Name: host } = (await asked) as { DockerRootDir?: string; Name?: string };
+    return root !== undefined && host === hostname() ? missingMountOf(`${root}/volumes`) : undefined;
+  }
+}

@@ -1,0 +1,75 @@
+// Notices that the machine of an endpoint has lost its power or its cable: requests on its open connections would wait for their timeout.
+// Guarantees: a slow app is not silent, because its kernel still accepts or refuses a connection. At most one check for each request.
+import type { Socket } from 'node:net';
+import { contain } from '#platform/exceptions.ts';
+import type { Clock } from '#platform/ports.ts';
+
+/** A request that has no response yet. */
+export interface Unanswered {
+  endpointSilent(): void;
+}
+
+export interface SilenceOptions {
+  /** Opens a TCP connection to the endpoint. Throws CallFailure. */
+  connect: () => Promise<Socket>;
+  onSilent: () => void;
+  clock: Clock;
+}
+
+const what = 'silence';
+const quietMs = 500;
+
+export class Silence {
+  readonly #options: SilenceOptions;
+  readonly #waiting = new Set<Unanswered>();
+  #isWatching = false;
+  #hasAnswered = false;
+  /** Whether a request was sent since the last check began. */
+  #hasSent = false;
+
+  constructor(options: SilenceOptions) {
+    this.#options = options;
+  }
+
+  sent(request: Unanswered): void {
+    this.#waiting.add(request);
+    this.#hasSent = true;
+    if (!this.#isWatching) this.#watch();
+  }
+
+  ended(request: Unanswered, isAnswered: boolean): void {
+    this.#waiting.delete(request);
+    this.#hasAnswered ||= isAnswered;
+  }
+
+  #watch(): void {
+    this.#isWatching = true;
+    this.#hasAnswered = false;
+    const owner = { destroy: () => (this.#isWatching = false) };
+    this.#options.clock.deadline(
+      quietMs,
+      contain(what, owner, () => this.#check()),
+    );
+  }
+
+  async #check(): Promise<void> {
+    if (this.#waiting.size > 0 && !this.#hasAnswered) {
+      this.#hasSent = false;
+      if (!(await this.#isReachable()) && !this.#hasAnswered) {
+        this.#options.onSilent();
+        for (const request of this.#waiting) request.endpointSilent();
+      }
+    }
+    if (this.#waiting.size > 0 && this.#hasSent) this.#watch();
+    else this.#isWatching = false;
+  }
+
+  async #isReachable(): Promise<boolean> {
+    try {
+      (await this.#options.connect()).destroy();
+      return true;
+    } catch (thrown) {
+      return ((thrown as Error).cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED';
+    }
+  }
+}

@@ -29,12 +29,14 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
   const logFiles = new LogFiles(pathsOf(config.data_dir).processes, clock);
   const starter = createProcessStarter({ dataDir: config.data_dir, clock, files, logs: logFiles });
   await starter.endForgotten();
-  for (const engine of listEngines(enginesOf(openDrivers({ config, clock, log, files, starter, logFiles })))) await empty(engine, volumes);
+  const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter, logFiles })));
+  const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes)));
   // The sidecar and Caddy.
   for (const { spec } of await starter.list()) {
     await starter.stop(spec.name, 'SIGTERM', ownStopS);
     await starter.remove(spec.name);
   }
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
   if (config.mesh.enabled && config.mesh.packet_filter) await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
 }
 

@@ -4,6 +4,7 @@ import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
 import { identity } from './certificates/identity.ts';
+import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
 import { memory } from './memory.ts';
 import { parsing } from './parsing.ts';
@@ -24,6 +25,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   simulation,
   memory,
   idle,
+  install,
   convergence: () => convergence(isTraced),
   failover,
   rolling,

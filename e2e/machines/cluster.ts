@@ -26,7 +26,7 @@ export type AgentSettings = Record<string, Record<string, unknown>>;
 export interface MachineSetup {
   /** Host name and node id; default `node-1`, `node-2` and so on. */
   name?: string;
-  /** False: the machine gets the programs, but does not join. */
+  /** False: the machine gets the programs, but does not join. The first one always joins. */
   joins?: boolean;
   /** As for `node token create`: `ingress`, `zone=a,disk=ssd`. The first machine can have no other role. */
   roles?: string;
@@ -82,7 +82,8 @@ export async function installPrograms(machine: Machine): Promise<void> {
 
 /** Starts the agent of a machine that has joined with `--no-start`. */
 export async function startAgent(machine: Machine): Promise<void> {
-  await machine.must(`cp /opt/photoncloud/current/units/photoncloud-agent.service /etc/systemd/system
+  await machine.must(`cd /etc/systemd/system; units=/opt/photoncloud/current/units
+    cp $units/photoncloud-agent.service .; install -D -m 644 $units/docker-scope.conf docker-.scope.d/photoncloud.conf
     systemctl enable --now photoncloud-agent`);
 }
 

@@ -29,7 +29,10 @@ const installApp = (machine: Machine): Promise<void> => machine.write(appFile, r
 
 before(async () => {
   const setupOf = (name: string) => ({ name, joins: false });
-  cluster = await installCluster({ name: 'joining', machines: [setupOf('alpha'), setupOf('beta'), setupOf('gamma')] });
+  cluster = await installCluster({
+    name: 'joining',
+    machines: [{ name: 'alpha', roles: 'ingress', labels: 'zone=a' }, setupOf('beta'), setupOf('gamma')],
+  });
   [alpha, beta, gamma] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
   for (const machine of cluster.machines) await installApp(machine);
 });
@@ -52,7 +55,7 @@ function runOn(machine: Machine, line: string): Running {
 
 const isActive = async ({ name }: Machine): Promise<boolean> => (await readRecord(cluster, `nodes/${name}`))?.['state'] === 'active';
 
-/** Waits for a condition; a timeout error includes the last output of the agents. */
+/** Waits for a condition; a timeout error includes the output of the join commands. */
 async function soon<T>(what: string, look: () => Promise<T> | T): Promise<NonNullable<T>> {
   return waitFor(what, look).catch((error: Error) => {
     const words = [...agents].map(([{ name }, { program }]) => `--- ${name}\n${program.output().slice(-3000)}`);
@@ -84,9 +87,9 @@ async function relayRunsOnce(...machines: Machine[]): Promise<void> {
 
 /** Waits until the machine's agent reports that an operator has removed the node, and how to join again. */
 const wasLetGo = (machine: Machine): Promise<boolean> =>
-  soon(`the word of ${machine.name}`, () => {
+  soon(`the word of ${machine.name}`, async () => {
     const words = new RegExp(`an operator deleted this node.*photoncloud-ctl node token create --node ${machine.name} `);
-    return words.test(agents.get(machine)?.program.output() ?? '');
+    return words.test(await machine.must('journalctl --output=cat --unit=photoncloud-agent'));
   });
 
 const throughCaddy = (host: string, path: string) => call({ host: alpha.ip, port: 80 }, host, path);
@@ -137,9 +140,9 @@ function appOf(name: string, env: Record<string, string>, fields: Manifest): Man
 }
 
 test('machines join with only the printed command, and run containers, processes and routes', async () => {
-  runOn(alpha, await lineOf('--roles', 'worker,ingress', '--labels', 'zone=a'));
   runOn(beta, await lineOf('--labels', 'zone=b'));
-  await joined(alpha, beta);
+  await joined(beta);
+  await beta.must('systemctl is-enabled photoncloud-agent');
   await cluster.admin.apply([
     {
       kind: 'MTLSPolicy',
@@ -189,11 +192,10 @@ test('when a node leaves, its instances move first, other apps run on, and its a
   await wasLetGo(gamma);
   await soon('its place to be free', async () => (await readRecord(cluster, 'liveness/gamma')) === undefined);
   // Some machines run their join command at every boot.
+  await gamma.must('systemctl disable photoncloud-agent');
   await gamma.reboot();
-  const program = runOn(gamma, agents.get(gamma)?.line ?? '');
-  await wasLetGo(gamma);
   assert.match(
-    program.output(),
+    await gamma.must(`${agents.get(gamma)?.line}; systemctl is-active photoncloud-agent`),
     /the controller answered 403: .*\nthis machine could not join again; its agent continues with the existing identity/,
   );
 });

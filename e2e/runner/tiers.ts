@@ -15,7 +15,8 @@ export const capabilities = {
   'a compromised node on a secured etcd': 'e2e/scenarios/security/lost-node.real.test.ts',
   'upgrades without a failed call': 'e2e/scenarios/clusters/upgrade.real.test.ts',
   'backup, restore and move of the store': 'e2e/scenarios/clusters/moving.real.test.ts',
-  'an installation as documented, and a reboot': 'e2e/machines/cluster.real.test.ts',
+  'packages, install, node add and uninstall': 'e2e/machines/install.real.test.ts',
+  'an installed cluster, and a reboot': 'e2e/machines/cluster.real.test.ts',
   'grants of host access': 'e2e/machines/attacks/deployer.real.test.ts',
   'several machines and their faults': 'e2e/hosts/hosts.real.test.ts',
 };

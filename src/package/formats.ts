@@ -11,7 +11,8 @@ const summary = 'runs containers and processes on your own Linux machines';
 const description = 'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
 
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
-const beforeRemoval = `${packagedRelease}/photoncloud-ctl uninstall --yes`;
+/** Docker may have been removed first. The package must still go. */
+const beforeRemoval = `${packagedRelease}/photoncloud-ctl uninstall --yes || true`;
 
 /** Calls `pack` with a directory that has the files of a package as they are installed. */
 async function withTree(release: Release, pack: (tree: string) => Promise<unknown>): Promise<void> {

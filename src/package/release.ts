@@ -55,7 +55,7 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
 /** Each unit with a user of its own gets the lines of hardening.conf. */
 async function units(): Promise<[name: string, text: string][]> {
   const read = (name: string): Promise<string> => readFile(join(import.meta.dirname, 'units', name), 'utf8');
-  const names = (await readdir(join(import.meta.dirname, 'units'))).filter((name) => name.endsWith('.service')).sort();
+  const names = (await readdir(join(import.meta.dirname, 'units'))).filter((name) => name !== 'hardening.conf').sort();
   const hardening = await read('hardening.conf');
   const texts = await Promise.all(names.map(read));
   return texts.map((text, at) => [names[at] ?? '', /^User=/m.test(text) ? text + hardening : text]);

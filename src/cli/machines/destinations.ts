@@ -1,5 +1,6 @@
 // Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's own configuration.
 import { join } from 'node:path';
+import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -12,11 +13,15 @@ export interface Destinations {
   env: Environment;
 }
 
-const fileOf = ({ clusterId, env }: Destinations, nodeId: string): string => join(stateDirectory(env), `ssh-${clusterId}`, nodeId);
+type Machine = Pick<Node, 'machine_id' | 'node_id'>;
+
+/** Another machine that joins under the same node id must not be reached at the destination of the previous one. */
+const fileOf = ({ clusterId, env }: Destinations, node: Machine): string =>
+  join(stateDirectory(env), `ssh-${clusterId}`, `${node.node_id}-${sha256Hex(node.machine_id ?? '').slice(0, 32)}`);
 
 /** Call it only with a node id that the machine has not chosen itself: later commands send that node's secrets there. */
-export function rememberDestination(destinations: Destinations, nodeId: string, destination: string): Promise<void> {
-  return diskFiles.write(fileOf(destinations, nodeId), destination, 0o600);
+export function rememberDestination(destinations: Destinations, node: Machine, destination: string): Promise<void> {
+  return diskFiles.write(fileOf(destinations, node), destination, 0o600);
 }
 
 /**
@@ -31,7 +36,13 @@ export async function openNodeShell(
 ): Promise<RootShell> {
   const byAddress = sshUser === undefined ? ip : `${sshUser}@${ip}`;
   const isHere = await isOwnAddress(ip);
-  const shell = await openShell(context, isHere ? undefined : ((await diskFiles.read(fileOf(context, nodeId))) ?? byAddress));
+  const shell = await openShell(
+    context,
+    isHere
+      ? undefined
+      : ((await diskFiles.read(fileOf(context, { node_id: nodeId, ...(machineId !== undefined && { machine_id: machineId }) }))) ??
+          byAddress),
+  );
   try {
     if (machineId === undefined || (await shell.run('cat /etc/machine-id')).includes(machineId)) return shell;
     throw new PhotonError('conflict', `this is not the machine of node/${nodeId}: it has another machine id`, {

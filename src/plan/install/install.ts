@@ -1,6 +1,6 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
-import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import { subnetText } from '#plan/shared/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
@@ -34,7 +34,9 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   };
   const programs = unitProgramNames.filter((program) => runs[program] === true || configured.includes(program));
   const joins = isFirst && !files.hasJoined;
-  const machine = planMachine(facts, { programs, isIngress: joins && request.isIngress });
+  // The store of a killed run may still listen.
+  const listeners = facts.listeners.filter(({ port }) => !files.hasUnfinishedStore || port !== installPorts.store);
+  const machine = planMachine({ ...facts, listeners }, { programs, isIngress: joins && request.isIngress });
   const cluster = isNew ? planCluster(facts, request) : { troubles: checkFiles(facts, files), changes: [] };
   const others = programs.filter((program) => program !== 'photoncloud-agent');
   const start = (program: UnitProgram): ClusterChange[] =>

@@ -3,6 +3,7 @@
 import { portRangeOf } from '#model/defaults.ts';
 import { installPaths, installPorts, type UnitProgram } from '#model/installation.ts';
 import { isObject } from '#model/json.ts';
+import { defaultConfigFile } from '#model/node-files.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import type { DockerFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
@@ -27,6 +28,7 @@ export interface MachineRole {
 export const daemonJson = '/etc/docker/daemon.json';
 /** Marks our rules in ufw. */
 export const ufwComment = 'photoncloud';
+const withoutRoutes = 'or serve no routes here: install --no-ingress, or node add without the role ingress';
 const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
@@ -81,17 +83,22 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
   const owner = ownerOf(installPorts.routes) ?? (caddyUnit && 'caddy.service');
   const isFreed = caddyUnit?.isUnused === true && owner === 'caddy.service';
   if (missingTools.includes('caddy'))
-    troubles.push(failure('caddy is not installed, and an ingress node needs it', 'install the package caddy, or omit the role ingress'));
+    troubles.push(failure('caddy is not installed, and an ingress node needs it', `install the package caddy, ${withoutRoutes}`));
   else if (owner !== undefined && !isFreed)
-    troubles.push(
-      failure(`port ${installPorts.routes} is in use by ${owner}, and routes need it`, `stop ${owner}, or omit the role ingress`),
-    );
+    troubles.push(failure(`port ${installPorts.routes} is in use by ${owner}, and routes need it`, `stop ${owner}, ${withoutRoutes}`));
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
 function planDocker(docker: DockerFacts | undefined): Partial<Planned<MachineChange>> {
   if (!docker)
-    return { troubles: [warning('Docker is not installed, so this machine runs no containers', 'install it before this machine joins')] };
+    return {
+      troubles: [
+        warning(
+          'Docker is not installed, so this machine runs no containers',
+          `install it, and set enabled = true under [docker] in ${defaultConfigFile}`,
+        ),
+      ],
+    };
   const { info, settings = '{}\n' } = docker;
   const parsed = parseSettings(settings);
   if (!parsed) return { troubles: [failure(`${daemonJson} is not a JSON object, so dockerd cannot start`, 'correct the file')] };
@@ -130,10 +137,12 @@ function planFirewall(
     const advice = `let it accept the TCP ports ${ports.join(', ')}, and everything from ${pool}`;
     return { troubles: [warning(`${firewall.name} is active, and keeps its rules: it may refuse other nodes and containers`, advice)] };
   }
+  // The owner may have allowed a port only for some sources, or denied it.
+  const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
   // The pool of a node is in use by its own containers.
-  const hasPool = new RegExp(`^ufw allow from \\S+ comment '${ufwComment}'`, 'm').test(firewall.rules);
-  const desired = [...ports.map((port) => `allow ${port}/tcp`), ...(hasPool ? [] : [`allow from ${pool}`])];
-  const rules = desired.filter((rule) => !`${firewall.rules}\n`.replaceAll(/ comment .*/g, '').includes(`ufw ${rule}\n`));
+  const hasPool =
+    firewall.rules.includes(` ${pool}`) || new RegExp(`^ufw allow from \\S+ comment '${ufwComment}'`, 'm').test(firewall.rules);
+  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...(hasPool ? [] : [`allow from ${pool}`])];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 

@@ -64,13 +64,18 @@ export async function linkRelease(release: Release): Promise<void> {
 
 export const unitFileOf = (program: UnitProgram): string => join(installPaths.units, `${program}.service`);
 
+/** Belongs to the agent's unit. */
+export const scopeDropIn = join(installPaths.units, 'docker-.scope.d/photoncloud.conf');
+
 /** The unit of a program in a release. */
 export const unitIn = (dir: string, program: UnitProgram): Promise<string> => readFile(join(dir, 'units', `${program}.service`), 'utf8');
 
 /** Writes the current release's unit of a program, enables it, and waits until the program is ready. `restart` also ends a running one. */
 export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' = 'start'): Promise<void> {
   await diskFiles.write(unitFileOf(program), await unitIn(installPaths.current, program), 0o644);
-  // This also lets systemd read the file.
+  if (program === 'photoncloud-agent')
+    await runProgram('install', ['-D', '-m', '644', join(installPaths.current, 'units/docker-scope.conf'), scopeDropIn]);
+  // This also lets systemd read the files.
   await systemctl('enable', program);
   try {
     await systemctl(verb, program);

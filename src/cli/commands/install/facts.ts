@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
+import { basename } from 'node:path';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
 import { daemonJson } from '#plan/install/machine.ts';
@@ -60,8 +61,12 @@ async function isRunning(program: UnitProgram): Promise<boolean> {
 
 async function ownerOf(port: number, inode: string): Promise<{ port: number; owner: string }> {
   const found = processWithSocket(inode);
-  const cgroups = found && (await diskFiles.read(`/proc/${found.pid}/cgroup`));
-  return { port, owner: /system\.slice\/([^/\n]+\.service)$/m.exec(cgroups ?? '')?.[1] ?? found?.title ?? 'another process' };
+  if (!found) return { port, owner: 'another process' };
+  const [cgroups = '', line = ''] = await Promise.all(['cgroup', 'cmdline'].map((name) => diskFiles.read(`/proc/${found.pid}/${name}`)));
+  const unit = /system\.slice\/([^/\n]+\.service)$/m.exec(cgroups)?.[1];
+  // A container's published port belongs to a child of dockerd.
+  const isUnit = unit !== undefined && !['docker.service', 'ssh.service'].includes(unit);
+  return { port, owner: isUnit ? unit : `${basename(line.split('\0')[0] ?? '')} (process ${found.pid})` };
 }
 
 async function readDocker(): Promise<DockerFacts | undefined> {

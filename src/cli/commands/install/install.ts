@@ -23,6 +23,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Release, startUnit } from '#platform/system/release.ts';
+import { Machine } from '#cli/commands/dev/processes.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
 import { insist, runAsAdmin } from './admin.ts';
 import type { InstallHost } from './command.ts';
@@ -165,6 +166,9 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
 async function createCluster({ clusterId, endpoints, environment, host }: Installation, serviceRange: string): Promise<void> {
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
+    const earlier = new Machine(unfinishedStore, host.signal);
+    await earlier.takeOver();
+    await earlier.end();
     const isOfInit = (name: string): boolean => /^(ca|config\.toml|.*\.(key|crt))$/.test(name);
     for (const name of (await diskFiles.list(installPaths.settings)).filter(isOfInit))
       await diskFiles.remove(join(installPaths.settings, name));
@@ -244,10 +248,9 @@ async function finish({ clusterId, host }: Installation): Promise<number> {
     return performance.now() > until || troubles.every(({ result }) => result !== 'fail') || undefined;
   });
   if (printTroubles(terminal, troubles)) return exitCodes.failed;
-  terminal.out(`
-The cluster ${clusterId} is ready. Next:
+  const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
-  photoncloud-ctl node add root@HOST         add a machine
-`);
+  photoncloud-ctl node add root@HOST         add a machine`;
+  terminal.out(existsSync(installPaths.ca) ? `\nThe cluster ${clusterId} is ready.${next}\n` : `\nThis node of ${clusterId} is ready.\n`);
   return exitCodes.done;
 }

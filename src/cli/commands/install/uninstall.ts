@@ -10,7 +10,7 @@ import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { unitFileOf } from '#platform/system/release.ts';
+import { scopeDropIn, unitFileOf } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import type { InstallHost } from './command.ts';
 import { outputOf } from './facts.ts';
@@ -27,6 +27,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
     await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), program);
     await rm(unitFileOf(program));
   }
+  await rm(scopeDropIn, { force: true });
   if (units.length > 0 && hasSystemd()) await systemctl('daemon-reload');
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);

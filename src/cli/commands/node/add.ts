@@ -141,7 +141,7 @@ async function add(context: Context, target: Target, options: AddOptions, say: (
   for (const change of changes) say(change);
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
   if (troubles.some(({ result }) => result === 'fail')) throw new PhotonError('unsupported', 'this machine cannot become a node yet');
-  if (isNew) await rememberDestination({ ...context, env: options.env }, nodeId, shell.name);
+  if (isNew) await rememberDestination({ ...context, env: options.env }, { node_id: nodeId, machine_id: target.machineId }, shell.name);
   say(`joining as node/${nodeId}`);
   await join(context, target, options);
   await insist(context.signal, `node/${nodeId} to become active`, async () => {

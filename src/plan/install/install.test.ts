@@ -1,0 +1,130 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
+import type { ClusterFiles, MachineFacts } from './facts.ts';
+import { type InstallRequest, planInstall } from './install.ts';
+
+const all = ['photoncloud-chainfire', 'photoncloud-controller', 'photoncloud-agent'] as const;
+const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);
+const fresh: MachineFacts = {
+  kernel: '6.1.0-28-amd64',
+  missingTools: [],
+  docker: { info: { liveRestore: true, isInSwarm: false } },
+  listeners: [],
+  networks: networks('192.168.1.0/24'),
+  freeBytes: 2 ** 36,
+  isClockSynchronized: true,
+  configured: [],
+  running: [],
+  hasRelease: true,
+};
+const noFiles: ClusterFiles = {
+  hasKeys: false,
+  hasCa: false,
+  hasStore: false,
+  hasUnfinishedStore: false,
+  hasJoined: false,
+  hasUsers: false,
+};
+const allFiles = { hasKeys: true, hasCa: true, hasStore: true, hasJoined: true, hasUsers: true };
+
+function plan(facts: Partial<MachineFacts>, files: Partial<ClusterFiles> = {}, request: Partial<InstallRequest> = {}) {
+  const planned = planInstall(
+    { ...fresh, ...facts },
+    { ...noFiles, ...files },
+    { clusterId: 'prod', ip: '192.168.1.2', isIngress: true, ...request },
+  );
+  return {
+    ...planned,
+    names: planned.changes.map((one) => ('program' in one ? `${one.change} ${one.program.slice(12)}` : one.change)),
+    text: planned.troubles.map(({ message, result }) => `${result}: ${message}`).join('\n'),
+    find: (name: string) => planned.changes.find(({ change }) => change === name) as Record<string, unknown> | undefined,
+  };
+}
+
+test('a new machine gets a cluster, and each program starts after those that it needs', () => {
+  assert.deepEqual(plan({}, { userWithoutAccess: 'anna' }).names, [
+    'create_cluster',
+    'create_users',
+    'write_settings chainfire',
+    'write_settings controller',
+    'start_unit chainfire',
+    'start_unit controller',
+    'join',
+    'start_unit agent',
+    'give_access',
+  ]);
+});
+
+test('a complete installation needs no change, also if its own programs use their ports', () => {
+  const listeners = [2379, 8443, 9102, 80].map((port) => ({ port, owner: 'node' }));
+  const { names, text } = plan({ configured: all, running: all, listeners }, allFiles);
+  assert.deepEqual([names, text], [[], '']);
+});
+
+test('on a node that has joined, only the agent is repaired', () => {
+  assert.deepEqual(plan({ configured: ['photoncloud-agent'] }, { hasJoined: true, userWithoutAccess: 'anna' }).names, ['start_unit agent']);
+});
+
+test('a cluster whose store is lost is never created again, but an interrupted creation is', () => {
+  for (const configured of [all, []]) {
+    const lost = plan({ configured }, { ...allFiles, hasStore: false });
+    assert.match(lost.text, /^fail: .*store is missing/);
+    assert.equal(lost.find('create_cluster'), undefined);
+  }
+  assert.match(plan({}, { hasStore: true }).text, /^fail: the CA .* is missing/);
+  const interrupted = plan({ listeners: [{ port: 2379, owner: 'process 7' }] }, { hasKeys: true, hasCa: true, hasUnfinishedStore: true });
+  assert.deepEqual([interrupted.names[0], interrupted.text], ['create_cluster', '']);
+});
+
+test('the range of services avoids the networks of the machine, and a named one that overlaps is refused', () => {
+  const rangeWith = (...cidrs: string[]): unknown => plan({ networks: networks(...cidrs) }).find('create_cluster')?.['serviceRange'];
+  assert.equal(rangeWith('0.0.0.0/1', '128.0.0.0/1'), '10.211.0.0/16');
+  assert.equal(rangeWith('10.0.0.0/8'), '172.29.0.0/16');
+  assert.equal(rangeWith('10.0.0.0/8', '172.16.0.0/12'), '198.19.0.0/16');
+  assert.match(plan({}, {}, { serviceRange: '192.168.0.0/16' }).text, /^fail: .*overlaps the network 192\.168\.1\.0\/24/);
+});
+
+test('an unfit machine is refused, and a doubtful one gets a warning', () => {
+  assert.match(plan({ kernel: '5.4.0' }).text, /^fail: Linux 5\.4\.0/);
+  assert.match(plan({ missingTools: ['nft'] }).text, /^fail: nft/);
+  assert.match(plan({ freeBytes: 2 ** 20 }).text, /^fail: .* 1 MiB free/);
+  assert.match(plan({ freeBytes: 2 ** 30 }).text, /^warn: .* 1024 MiB free/);
+  assert.match(plan({ isClockSynchronized: false }).text, /^warn: the clock/);
+  assert.equal(plan({ isClockSynchronized: undefined }).text, '');
+});
+
+test("Caddy's unit is disabled only if it serves its package's example on an ingress node", () => {
+  const listeners = [{ port: 80, owner: 'caddy.service' }];
+  assert.ok(plan({ listeners, caddyUnit: { isUnused: true } }).find('disable_caddy_unit'));
+  const used = plan({ caddyUnit: { isUnused: false } });
+  assert.match(used.text, /^fail: port 80 is in use by caddy\.service/);
+  const other = plan({ listeners, caddyUnit: { isUnused: true } }, {}, { isIngress: false });
+  assert.deepEqual([used.find('disable_caddy_unit'), other.find('disable_caddy_unit'), other.text], [undefined, undefined, '']);
+});
+
+test('live restore joins the settings of Docker, unless the owner or a swarm excludes it', () => {
+  const after = (settings: string | undefined, isInSwarm = false): unknown =>
+    plan({ docker: { info: { liveRestore: false, isInSwarm }, ...(settings !== undefined && { settings }) } }).find('live_restore')?.[
+      'settings'
+    ];
+  for (const empty of [undefined, '', ' { } ']) assert.deepEqual(JSON.parse(String(after(empty))), { 'live-restore': true });
+  assert.equal(after('{"a":{"b":"$1"}}'), '{"live-restore": true,"a":{"b":"$1"}}');
+  assert.equal(after('{"live-restore": false}'), undefined);
+  assert.equal(after('{}', true), undefined);
+  assert.match(plan({ docker: { settings: '{"a": 1,}' } }).text, /^fail: .*daemon\.json is not a JSON object/);
+});
+
+test('ufw gets the rules that it lacks, and another firewall gets none', () => {
+  const rules = 'ufw allow 22/tcp\nufw allow 80/tcp\nufw allow from 192.168.1.0/24 to any port 2379';
+  assert.deepEqual(plan({ firewall: { name: 'ufw', rules } }).find('open_firewall')?.['rules'], [
+    'allow 8443/tcp',
+    'allow 9102/tcp',
+    'allow 20000:29999/tcp',
+    'allow 443/tcp',
+    'allow from 10.210.0.0/16',
+  ]);
+  const proxmox = plan({ firewall: { name: 'pve-firewall' } });
+  assert.match(proxmox.text, /^warn: pve-firewall is active, and keeps its rules/);
+  assert.equal(proxmox.find('open_firewall'), undefined);
+});

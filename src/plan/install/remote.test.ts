@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { nodeOfRemote, packagesScript, readRemote } from './remote.ts';
+
+const debian = {
+  arch: 'aarch64',
+  name: 'Web_1',
+  id: 'abc',
+  now: '1000',
+  glibc: 'glibc 2.36',
+  system: 'Debian 12',
+  systemd: 'yes',
+  'apt-get': 'yes',
+  ip: 'yes',
+};
+
+function read(changed: Record<string, string | undefined> = {}, isIngress = false) {
+  const lines = Object.entries({ ...debian, ...changed }).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
+  return readRemote(['Welcome!', ...lines].join('\n'), { isIngress, nowMs: 1_000_000 });
+}
+
+test('a machine lacks Caddy only as an ingress node, and its texts cannot change the terminal', () => {
+  assert.deepEqual(read().missing, ['nftables', 'docker.io']);
+  const { arch, missing, system } = read({ nft: 'yes', dockerd: 'yes', system: 'a\u001b[2Jb' }, true);
+  assert.deepEqual([arch, missing, system], ['arm64', ['caddy'], 'a[2Jb']);
+});
+
+test('a machine that cannot become a node is refused with the reason', () => {
+  assert.throws(() => read({ arch: 'riscv64' }), /riscv64/);
+  assert.throws(() => read({ glibc: 'glibc 2.31' }), /glibc 2\.34/);
+  assert.throws(() => read({ glibc: '' }), /glibc 2\.34/);
+  assert.throws(() => read({ systemd: undefined }), /systemd/);
+  assert.throws(() => read({ now: '900' }), /differs from this one by -100 s/);
+  assert.throws(() => read({ 'apt-get': undefined }), /no apt, and lacks nftables, docker\.io/);
+});
+
+test('only on Proxmox VE, forwarding is on before Docker is installed', () => {
+  assert.match(packagesScript(read({ proxmox: 'yes' })), /ip_forward.*install/s);
+  assert.doesNotMatch(packagesScript(read()), /ip_forward/);
+});
+
+test("a machine's own words never make it another node", () => {
+  const nodes = [{ node_id: 'web-1', machine_id: 'abc' }];
+  assert.deepEqual(nodeOfRemote(read(), [], {}), { nodeId: 'web-1', isNew: true });
+  assert.deepEqual(nodeOfRemote(read(), nodes, { replace: true }), { nodeId: 'web-1', isNew: false });
+  assert.throws(() => nodeOfRemote(read({ id: 'other' }), nodes, { replace: true }), { next: /--node web-1 --replace/ });
+  assert.throws(() => nodeOfRemote(read(), [{ node_id: 'web-1' }], {}), /exists already/);
+  assert.deepEqual(nodeOfRemote(read({ id: 'other' }), nodes, { node: 'web-1', replace: true }), { nodeId: 'web-1', isNew: true });
+});

@@ -42,8 +42,7 @@ before(async () => {
   worker = cluster.machine(2);
   // The default of most systems: systemd then knows each container as a unit.
   await worker.write('/etc/docker/daemon.json', '{ "live-restore": true, "exec-opts": ["native.cgroupdriver=systemd"] }');
-  await worker.write('/etc/systemd/system/docker-.scope.d/photoncloud.conf', '[Unit]\nBefore=photoncloud-agent.service\n');
-  await worker.must('systemctl daemon-reload; systemctl restart docker; systemctl restart photoncloud-agent; mkdir -m 777 /srv/notes');
+  await worker.must('systemctl restart docker; systemctl restart photoncloud-agent; mkdir -m 777 /srv/notes');
   const command = ['sh', '-c', 'touch /www/empty; trap exit TERM; httpd -f -p 8080 -h /www & wait'];
   const front = { after: ['db'], routes: [{ host: 'front.example' }], pre_stop: { path: '/cgi-bin/stop', timeout_s: 300 } };
   await cluster.admin.apply(

@@ -60,6 +60,7 @@ const stopGraceMs = 15_000;
 const passedOn = ['PATH', 'LANG', 'TZ', 'MTLS_FORCE_DISABLED', 'NODE_EXTRA_CA_CERTS'];
 
 interface MainInterfaces extends AgentInterfaces {
+  learnEndpoints: Awaited<ReturnType<typeof openOwnStore>>['learnEndpoints'];
   controllers?: KnownControllers;
   api?: AgentApi;
   logs?: NodeLogs;

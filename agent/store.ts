@@ -21,7 +21,7 @@ export async function openOwnStore(
   credentials: () => Promise<Credentials>,
   controllers: SignerOptions | undefined,
   { log, files }: Pick<AgentInterfaces, 'log' | 'files'>,
-): Promise<Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>>> {
+): Promise<Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>> & { learnEndpoints: EndpointDiscovery['learn'] }> {
   const { cluster } = config;
   const paths = pathsOf(config.data_dir);
   const shown = await followIdentity(async () => {
@@ -41,7 +41,11 @@ export async function openOwnStore(
     log,
   });
   const store = openEtcd({ ...storeOptions(cluster.endpoints, cluster, tls), ...discovery.connection(), identity: shown });
-  return { store: withWriteBudget(store, systemClock), storeEndpoints: () => discovery.endpoints };
+  return {
+    store: withWriteBudget(store, systemClock),
+    storeEndpoints: () => discovery.endpoints,
+    learnEndpoints: (running) => discovery.learn(running),
+  };
 }
 
 /**

@@ -63,14 +63,19 @@ export class KnownControllers {
     this.#learn(living);
   }
 
-  /** Follows the controllers' records in the store. */
-  follow(store: Store, clusterId: string, ports: MirrorPorts): void {
+  /** Follows the controllers' records in the store, and passes them to `learnEndpoints`. */
+  follow(store: Store, clusterId: string, ports: MirrorPorts & { learnEndpoints?: (running: Controller[]) => void }): void {
     const prefix = prefixOf(clusterId, 'controller');
     // A separate mirror: the desired state must not depend on these records.
     const mirror = openMirror(store, [prefix], ports);
     this.#mirror = mirror;
     mirror.onChange(({ changes }) => {
-      if (changes.length > 0) retryOnce('record', () => this.#learn(signingApis(controllersOf(mirror, clusterId, prefix))));
+      if (changes.length === 0) return;
+      retryOnce('record', () => {
+        const running = controllersOf(mirror, clusterId, prefix);
+        this.#learn(signingApis(running));
+        ports.learnEndpoints?.(running);
+      });
     });
   }
 

@@ -2,6 +2,7 @@
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { IngressTable } from '#model/generated.ts';
+import { installPorts } from '#model/installation.ts';
 import { addressesOf } from '#plan/node/caddy.ts';
 import type { AgentConfig } from '#agent/config.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
@@ -18,8 +19,9 @@ export function ownPortsOf(
   table: IngressTable | undefined,
 ): Map<number, string> {
   const apis = (controllers?.apis() ?? []).filter(isHere);
+  const members = storeEndpoints?.() ?? cluster.endpoints;
   const addresses = {
-    'the store': (storeEndpoints?.() ?? cluster.endpoints).filter(isHere),
+    'the store': members.filter(isHere).flatMap((one) => (members.length > 1 ? [one, `:${installPorts.storePeers}`] : [one])),
     'the controller': apis.flatMap((one) => [one, controllerHealth]),
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],

@@ -90,7 +90,7 @@ export interface Api {
 
 /** Starts the API, even if the store is unreachable. Rejects with `port_taken` if it cannot listen. */
 export async function createApi(options: ApiOptions): Promise<Api> {
-  const { authorities, clock, log, random, store, clusterId, names = [] } = options;
+  const { authorities, clock, log, clusterId, names = [] } = options;
   const authorityWatch = new AuthorityWatch(options);
   const known = openClusterCache({ ...options, onAuthorities: (kv) => learn(authorityWatch.take(kv)) });
   const learn = (reading: Promise<void>): void => {
@@ -125,11 +125,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     onChange: () => presence.tell(),
   });
   const presence = announce({
-    store,
-    clock,
-    random,
-    log,
-    clusterId,
+    ...options,
     ofOurStore: () => known.ofOurStore(),
     api: () => advertised(options.listen, names, listener.address.port),
     caIds: () => authorities.caIds(),

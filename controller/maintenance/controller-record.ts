@@ -17,6 +17,7 @@ export interface PresenceOptions {
   /** Guard of the writes; undefined while this controller does not trust the store. */
   ofOurStore: () => Guard | undefined;
   api: () => string[];
+  endpoints: () => readonly string[];
   caIds: () => string[];
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
@@ -48,6 +49,7 @@ export function announce(options: PresenceOptions): Presence {
       name: `${hostname()}:${process.pid}`,
       api: options.api(),
       ca_ids: options.caIds(),
+      endpoints: [...options.endpoints()],
       ...(trust && { store: trust }),
       ...(distrust && { distrust }),
       version,

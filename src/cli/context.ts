@@ -37,6 +37,8 @@ export interface Context extends StoreContext, AgentsContext<WebSocket> {
   over: (connection: StoreOptions) => Context;
   /** The current configuration file, or the default path if there is none. */
   configFile: string;
+  /** Saves the store's endpoints that the controllers report, for later commands. */
+  learnEndpoints?: (context: Context) => Promise<void>;
 }
 
 /** Limits the duration of each call. Watches have no limit. */

@@ -33,7 +33,7 @@ import { addGetCommand } from './commands/get.ts';
 import { addGrantCommands } from './commands/grant.ts';
 import { addImageCommands } from './commands/image.ts';
 import { addInitCommand } from './commands/init.ts';
-import { addInstallCommands } from './commands/install/command.ts';
+import { addInstallCommands, type InstallHost } from './commands/install/command.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
 import { addJobCommands } from './commands/job.ts';
@@ -52,6 +52,8 @@ import { addTopCommand } from './commands/top/index.ts';
 import { addVolumeCommands } from './commands/volume.ts';
 import { addWatchCommand } from './commands/watch.ts';
 import { addWhyCommand } from './commands/why.ts';
+import { addControlPlaneCommands } from './commands/control-plane/command.ts';
+import { openLearnedEndpoints } from './learned-endpoints.ts';
 import { storeInspector } from './store-inspector.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 import { addDevCommand } from './commands/dev/command.ts';
@@ -102,7 +104,8 @@ function storeUserOf({ cert_file: certFile, username }: Settings): string | unde
 /** Opens the store without a cluster. */
 async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<StoreContext> {
   const settings = await resolveSettings(flags, env);
-  return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf(settings, env));
+  const { endpoints } = await openLearnedEndpoints(settings, flags, env);
+  return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf({ ...settings, endpoints }, env));
 }
 
 async function openAgents({ clock, connection, store }: StoreContext, clusterId: string, user: string): ReturnType<Context['openAgents']> {
@@ -136,7 +139,12 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       signal,
     };
   };
-  return over(connectionOf(settings, env));
+  const { endpoints, learn } = await openLearnedEndpoints(settings, flags, env);
+  const context = over(connectionOf({ ...settings, endpoints }, env));
+  // Runs beside the command, and never delays it.
+  const learning = learn(context);
+  const close = (): Promise<void> => context.store.close().then(() => learning);
+  return { ...context, store: { ...context.store, close }, learnEndpoints: learn };
 }
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
@@ -237,7 +245,9 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
     parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   addDevCommand(program, host, ran);
-  addInstallCommands(program, { ...host, ran, execute: (other) => execute({ ...host, ...other }, open) });
+  const installHost: InstallHost = { ...host, ran, execute: (other) => execute({ ...host, ...other }, open) };
+  addInstallCommands(program, installHost);
+  addControlPlaneCommands(program, action, installHost, host.stdin);
   return program;
 }
 

@@ -1186,6 +1186,14 @@ export interface Controller {
    */
   ca_ids: string[];
   /**
+   * Endpoints of the store. Agents and `photoncloud-ctl` learn new members from them.
+   *
+   * @maxItems 32
+   *
+   * Items: URL.
+   */
+  endpoints?: string[];
+  /**
    * How the store and the cluster's CAs trust each other, as this controller sees it; absent without TLS.
    */
   store?: {

@@ -15,9 +15,18 @@ export const installPaths = {
   units: '/etc/systemd/system',
 } as const;
 
+/** What a member of etcd has besides its settings. `upload`: a program from the operator, until it is checked. */
+export const etcdPaths = {
+  program: '/usr/local/bin/photoncloud-etcd',
+  upload: '/usr/local/bin/.photoncloud-etcd.new',
+  data: '/var/lib/photoncloud-etcd',
+  tls: '/etc/photoncloud/etcd',
+} as const;
+
 /** The programs with a unit, in the order of their start. A machine runs those whose `settings` exist. Without `user`: root. */
 export const unitPrograms = {
   'photoncloud-chainfire': { settings: '/etc/photoncloud/store.env', user: 'photoncloud-store' },
+  'photoncloud-etcd': { settings: '/etc/photoncloud/etcd.env', user: 'photoncloud-etcd' },
   'photoncloud-controller': { settings: '/etc/photoncloud/controller.toml', user: 'photoncloud-controller' },
   'photoncloud-agent': { settings: defaultConfigFile },
 } as const satisfies Record<string, { settings: string; user?: string }>;
@@ -28,7 +37,17 @@ export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user
 /** The programs that people start: each has a link in /usr/bin. */
 export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
 
-export const installPorts = { store: 2379, controller: 8443, controllerHealth: 9100, agentHealth: 9101, agent: 9102, routes: 80 } as const;
+export const installPorts = {
+  store: 2379,
+  storePeers: 2380,
+  controller: 8443,
+  controllerHealth: 9100,
+  /** Prometheus's exporter for machines has port 9100 too. */
+  otherControllerHealth: 9103,
+  agentHealth: 9101,
+  agent: 9102,
+  routes: 80,
+} as const;
 
 /** By the answer of `uname -m`. */
 export const architectures = { x86_64: 'amd64', aarch64: 'arm64' } as const;

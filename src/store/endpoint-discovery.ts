@@ -1,9 +1,11 @@
-// Finds the store's endpoints: as configured, until a controller reports that the store has moved.
+// Finds the store's endpoints: as configured, until a controller reports that the store has moved or has other members.
 // Guarantees: asks only while the store does not answer or refuses, and never after close; the next calls use new endpoints. No answer
 // leads from https to http.
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { asPhotonError } from '#model/errors.ts';
+import type { Controller } from '#model/generated.ts';
+import { reportedEndpoints } from '#plan/store/reported-endpoints.ts';
 import { type StoreOptions, logContact } from './options.ts';
 import type { TlsPin } from './tls-pin.ts';
 
@@ -37,6 +39,7 @@ export class EndpointDiscovery {
   #endpoints: readonly string[];
   /** Set while the store does not answer, or refuses. */
   #search: AbortController | undefined;
+  #saving: Promise<unknown> = Promise.resolve();
 
   constructor(options: EndpointDiscoveryOptions) {
     this.#options = options;
@@ -67,6 +70,19 @@ export class EndpointDiscovery {
         onClose: () => this.#settle(),
       },
     };
+  }
+
+  /** Takes the members that the running controllers report, so that they are known before one is lost. */
+  learn(controllers: readonly Controller[]): void {
+    const { log, save, tls } = this.#options;
+    const found = tls.secured(reportedEndpoints(this.endpoints, controllers) ?? this.endpoints);
+    // Another order alone is not worth new connections.
+    if (found.toSorted().join() === this.endpoints.toSorted().join()) return;
+    log.info({ from: this.endpoints, to: found }, 'the members of the store have changed');
+    this.#endpoints = found;
+    this.#saving = this.#saving
+      .then(() => save?.(found))
+      .catch((err: unknown) => log.warn({ err }, "could not save the store's endpoints"));
   }
 
   #settle(): void {

@@ -27,7 +27,6 @@ export function rememberDestination(destinations: Destinations, node: Machine, d
 /**
  * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the node's address as `sshUser`.
  * Throws `conflict` if another machine answers, and as `openShell`.
- * @public
  */
 export async function openNodeShell(
   context: ShellContext & Destinations,

@@ -96,9 +96,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   routed: 'nothing: the controller continues by itself',
   ca_rotation: 'photoncloud-ctl cert rotate-ca --status shows all that it waits for',
   ca_signer_missing: 'start a controller with the CA directory (--ca-dir)',
-  ca_key_missing: (_, { ca, controller }) => `copy the directory ${ca} to the CA directory of controller ${controller}`,
-  ca_store_distrusts: 'photoncloud-ctl store secure',
-  ca_store_outdated: 'photoncloud-ctl store secure',
+  ca_key_missing: (_, { ca, controller }) =>
+    `copy the directory ${ca} to the CA directory of controller ${controller}: photoncloud-ctl control-plane sync`,
+  ca_store_distrusts: 'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
+  ca_store_outdated: 'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
   ca_node_distrusts: (_, { node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   ca_node_absent: (_, { node }) => `repair node ${node}, or delete it: photoncloud-ctl node delete ${node}`,
   ca_certificate_pending: 'nothing: its agent replaces the certificate',

@@ -42,11 +42,11 @@ export const clusterReasons = {
   ),
   ca_store_distrusts: row(
     { ca: 'text' },
-    ({ ca }) => `etcd takes no certificates of the CA ${ca} yet: photoncloud-ctl store secure shows what its members need`,
+    ({ ca }) => `etcd takes no certificates of the CA ${ca} yet: run photoncloud-ctl control-plane sync, or store secure`,
   ),
   ca_store_outdated: row(
     { root: 'text' },
-    ({ root }) => `etcd shows a certificate below the previous root ${root}: photoncloud-ctl store secure shows what its members need`,
+    ({ root }) => `etcd shows a certificate below the previous root ${root}: run photoncloud-ctl control-plane sync, or store secure`,
   ),
   ca_node_distrusts: row({ node: 'text', root: 'text' }, ({ node, root }) => `node ${node} does not trust the root ${root} yet`),
   ca_node_absent: row({ node: 'text' }, ({ node }) => `node ${node} is lost, and does not count as failed yet`),

@@ -33,6 +33,7 @@ const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
   'photoncloud-chainfire': [installPorts.store],
+  'photoncloud-etcd': [installPorts.store, installPorts.storePeers],
   'photoncloud-controller': [installPorts.controller],
   'photoncloud-agent': [installPorts.agentHealth, installPorts.agent],
 };

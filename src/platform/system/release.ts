@@ -7,7 +7,7 @@ import { PhotonError } from '#model/errors.ts';
 import { installPaths, linkedPrograms, type ReleaseInfo, type UnitProgram } from '#model/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
-import { systemctl } from './systemd.ts';
+import { hasSystemd, systemctl } from './systemd.ts';
 
 export interface Release extends ReleaseInfo {
   dir: string;
@@ -86,4 +86,12 @@ export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' 
       cause,
     });
   }
+}
+
+/** Stops a program, and deletes its unit if it has one. */
+export async function removeUnit(program: UnitProgram): Promise<void> {
+  if (!existsSync(unitFileOf(program))) return;
+  await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), program);
+  await rm(unitFileOf(program));
+  if (hasSystemd()) await systemctl('daemon-reload');
 }

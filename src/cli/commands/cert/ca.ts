@@ -41,7 +41,7 @@ export async function rotateCa(context: Context, options: CaOptions): Promise<nu
   printResult(context, generationFields(generation), () => {
     terminal.out(`the next CA is published; it signs once every node trusts it\n`);
     printGeneration(context, generation);
-    terminal.out(`Copy that directory into the CA directory of every other controller.\n`);
+    terminal.out(`Copy that directory into the CA directory of every other controller: photoncloud-ctl control-plane sync\n`);
     terminal.out(`To see the progress: photoncloud-ctl cert rotate-ca --status\n`);
   });
   return exitCodes.done;

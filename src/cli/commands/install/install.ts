@@ -199,13 +199,12 @@ export async function createUsers(): Promise<void> {
 function settingsOf({ clusterId, endpoints, facts, ip }: Installation, program: UnitProgram): string {
   const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
-  // Prometheus's exporter for machines has the same port.
   const isInUse = facts.listeners.some(({ port }) => port === installPorts.controllerHealth);
   return `${head} ${program}\n${stringify({
     state_dir: installPaths.controller,
     cluster: { cluster_id: clusterId, endpoints },
     api: { ca_dir: installPaths.ca, listen: `${ip}:${installPorts.controller}` },
-    ...(isInUse && { health: { listen: '127.0.0.1:9103' } }),
+    ...(isInUse && { health: { listen: `127.0.0.1:${installPorts.otherControllerHealth}` } }),
   })}`;
 }
 

@@ -4,14 +4,13 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { installPaths, linkedPrograms, unitProgramNames, unitUsers } from '#model/installation.ts';
+import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitUsers } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { scopeDropIn, unitFileOf } from '#platform/system/release.ts';
-import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
+import { removeUnit, scopeDropIn, unitFileOf } from '#platform/system/release.ts';
 import type { InstallHost } from './command.ts';
 import { outputOf } from './facts.ts';
 import { requireRelease, requireRoot } from './machine.ts';
@@ -21,14 +20,13 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   requireRoot();
   const data = await dataPaths();
   if (!yes) await confirm(terminal, purge ? data : undefined);
+  // Removing a unit lets systemd read its files again.
+  await rm(scopeDropIn, { force: true });
   const units = unitProgramNames.filter((program) => existsSync(unitFileOf(program))).reverse();
   for (const program of units) {
     terminal.err(`removing ${program}.service\n`);
-    await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), program);
-    await rm(unitFileOf(program));
+    await removeUnit(program);
   }
-  await rm(scopeDropIn, { force: true });
-  if (units.length > 0 && hasSystemd()) await systemctl('daemon-reload');
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
     await runProgram(join(release.dir, 'photoncloud-agent'), ['clean', ...(purge ? ['--volumes'] : [])]).catch((thrown: unknown) => {
@@ -51,7 +49,7 @@ async function dataPaths(): Promise<string[]> {
   const ofUnits = (await diskFiles.list(lib)).filter((name) => name.startsWith('photoncloud-')).map((name) => join(lib, name));
   // A directory that the operator has chosen may have other files too.
   const ofAgent = typeof dataDir === 'string' && basename(dataDir).includes('photoncloud') ? [dataDir] : [];
-  return [...new Set([...ofAgent, ...ofUnits, installPaths.settings])].filter((path) => existsSync(path));
+  return [...new Set([...ofAgent, ...ofUnits, etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
 }
 
 async function confirm({ ask }: InstallHost['terminal'], deleted: readonly string[] | undefined): Promise<void> {

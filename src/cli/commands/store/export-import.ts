@@ -98,15 +98,23 @@ export async function copyStore(
       where: endpoints.join(', '),
       next: 'Name another target with --to',
     });
-  const source = new Transfer({ ...context.connection, endpoints: sources });
-  const target = new Transfer({ ...context.connection, endpoints });
+  const { connection, clock } = context;
+  const { sum, ...more } = await copyBetween({ ...connection, endpoints: sources }, { ...connection, endpoints }, { clock, force });
+  return printSummary(context, `copied to ${endpoints.join(', ')}`, sum, more);
+}
+
+/** Copies all keys, users and permissions. */
+export async function copyBetween(
+  from: StoreOptions,
+  to: StoreOptions,
+  options: Omit<FillOptions, 'endpoints'>,
+): Promise<TransferSummary & { sum: Sum }> {
+  const [source, target] = [new Transfer(from), new Transfer(to)];
   try {
     const seen = { leased: 0, revision: 0 };
     await refuseNewerClusters(itemsOf(source, { ...seen }), target);
-    const { sum, clusters } = await fill(target, itemsOf(source, seen), { ...context, endpoints, force });
-    const users = await saveUsers({ ...context.connection, endpoints: sources });
-    const rights = await restoreRights({ ...context.connection, endpoints }, users);
-    return printSummary(context, `copied to ${endpoints.join(', ')}`, sum, { ...seen, clusters, ...rights });
+    const { sum, clusters } = await fill(target, itemsOf(source, seen), { ...options, endpoints: to.endpoints });
+    return { sum, ...seen, clusters, ...(await restoreRights(to, await saveUsers(from))) };
   } finally {
     source.close();
     target.close();

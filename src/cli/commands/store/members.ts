@@ -53,16 +53,21 @@ export function lacksOf({ anonymous, known }: Member, storeCa: StoreCa): string[
   ];
 }
 
-/** Writes the files of a host into `dir`. Replaces its certificate only if it is missing, expires soon, or is not from the signing CA. */
-export async function writeMemberFiles(dir: string, host: string, storeCa: StoreCa): Promise<void> {
+/**
+ * Writes the files of a host into `dir`, readable by their owner, and by `group`. Replaces its certificate only if it is missing, expires
+ * soon, or is not from the signing CA.
+ */
+export async function writeMemberFiles(dir: string, host: string, storeCa: StoreCa, group?: number): Promise<void> {
   const place = (name: string): string => join(dir, name);
-  await diskFiles.write(place(storeFiles.ca), storeCa.roots(), 0o600);
+  const write = (name: string, text: string): Promise<void> =>
+    diskFiles.write(place(name), text, group === undefined ? 0o600 : 0o640, group);
+  await write(storeFiles.ca, storeCa.roots());
   const [cert, key] = await Promise.all([diskFiles.read(place(storeFiles.cert)), diskFiles.read(place(storeFiles.key))]);
   // The files that the operator has already copied are still valid.
   if (cert !== undefined && key !== undefined && storeCa.isFresh(cert)) return;
   const issued = storeCa.member(host);
-  await diskFiles.write(place(storeFiles.key), issued.key, 0o600);
-  await diskFiles.write(place(storeFiles.cert), issued.cert, 0o600);
+  await write(storeFiles.key, issued.key);
+  await write(storeFiles.cert, issued.cert);
 }
 
 /**

@@ -1,0 +1,178 @@
+// `control-plane` on four machines, under load: the service runs on the second and the third, and the third is the ingress.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
+import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
+import { busyboxImage } from './images.ts';
+import { type Machine, onAll } from './machine.ts';
+import { copyTo, trustSsh } from './packages.ts';
+
+let cluster: InstalledCluster;
+let one: Machine;
+let two: Machine;
+let three: Machine;
+let four: Machine;
+/** Has a configuration that names only the first machine, on the third. */
+let anna: Person['user'];
+
+const etcd = '--etcd /tmp/etcd --allow-old-etcd';
+const ctl = (machine: Machine, line: string) => machine.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`);
+const asAnna = (line: string, input = ''): Promise<string> =>
+  three.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`, { user: anna, input });
+const service = (name: string, fields: object) => ({ kind: 'Service', ...serviceOf(name, { ...fields }, { image: busyboxImage }) });
+const containers = async (): Promise<string> => (await two.must('docker ps -q')) + (await three.must('docker ps -q'));
+
+async function succeeds(machine: Machine, line: string): Promise<string> {
+  const { code, stdout, stderr } = await ctl(machine, line);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout + stderr;
+}
+
+async function refuses(machine: Machine, line: string, code: number, why: RegExp): Promise<void> {
+  const ended = await ctl(machine, `control-plane ${line}`);
+  assert.match(ended.stderr, why);
+  assert.equal(ended.code, code);
+}
+
+/** Sends requests through the ingress during a change, and asserts that all succeed and that no container is replaced. */
+async function underLoad(change: () => Promise<unknown>): Promise<void> {
+  const running = await containers();
+  const stop = new AbortController();
+  const answers: string[] = [];
+  const sending = (async () => {
+    for (; !stop.signal.aborted; await sleep(50))
+      answers.push(await call({ host: three.ip, port: 80 }, 'web.example', '/healthz').then(({ body }) => body, String));
+  })();
+  try {
+    await change();
+    const sent = answers.length;
+    await waitFor('more requests', () => answers.length > sent + 20);
+  } finally {
+    stop.abort();
+    await sending;
+  }
+  assert.deepEqual([...new Set(answers)], ['ok\n']);
+  assert.equal(await containers(), running);
+}
+
+before(async () => {
+  const machines = [{}, { labels: 'app=web' }, { labels: 'app=web', roles: 'ingress' }, { labels: 'app=other' }] as const;
+  cluster = await installCluster({ name: 'control-plane', machines });
+  [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  await trustSsh(one, [two, three, four]);
+  await trustSsh(two, [one, three, four]);
+  await onAll([one, two], (machine) => copyTo(machine, '/usr/bin/etcd', '/tmp/etcd'));
+  anna = (await cluster.addPerson('operator')).user;
+  await three.must(`useradd --create-home --no-user-group ${anna}`);
+  const input = await one.must(`tar -c -C /home/${anna}/access . | base64`);
+  await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', { user: anna, input });
+  await cluster.admin.apply([
+    service('web', { replicas: 2, placement: { constraints: ['app==web'], max_per_node: 1 }, routes: [{ host: 'web.example' }] }),
+  ]);
+  await readyInstances(cluster, 'web', 2);
+  await waitFor('the route', async () => (await call({ host: three.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+test('an even number, a missing or flawed etcd and the only member are refused, and nothing changes', async () => {
+  await refuses(one, `add ${two.ip} ${etcd}`, 2, /needs three or five/);
+  await refuses(one, `remove ${one.ip}`, 2, /the only copy/);
+  await two.must('systemd-run --unit=etcd --service-type=exec sleep infinity');
+  await refuses(one, `add ${two.ip} node-3`, 1, /etcd is not installed.*disable --now etcd/s);
+  await two.must('systemctl stop etcd');
+  await refuses(one, `add ${two.ip} node-3 --etcd /tmp/etcd`, 2, /cannot prevent.*CVE-.*revocation.*--allow-old-etcd/s);
+  await two.must('test ! -e /etc/photoncloud/ca; ! ls -A /usr/local/bin | grep etcd');
+  assert.match(await succeeds(one, 'control-plane list'), /node-1 +embedded +leader +running/);
+});
+
+test('if etcd fails during the move, or the move is killed, the embedded store continues', async () => {
+  const fake = (line: string) => one.write('/tmp/fake', `#!/bin/sh\n[ "$1" = --version ] && echo etcd Version: 3.6.14 || { ${line}; }\n`);
+  const add = `add ${two.ip} node-3 --etcd /tmp/fake`;
+  const continues = () =>
+    waitFor('the embedded store', async () => /embedded +leader +running/.test((await ctl(one, 'control-plane list')).stdout));
+  await underLoad(async () => {
+    await fake('echo out of order >&2; exit 1');
+    await refuses(one, add, 1, /out of order/);
+    await continues();
+    await fake('sleep infinity');
+    const adding = ctl(one, `control-plane ${add}`);
+    await waitFor('the copy', () => one.must('pgrep -u photoncloud-etcd sleep'));
+    await one.must('systemctl kill --signal=KILL --kill-who=main photoncloud-move');
+    assert.equal((await adding).code, 1);
+    await continues();
+  });
+});
+
+test('add moves the store to three machines without a failed request, and continues after a machine has failed', async () => {
+  await one.must(`printf '[log]\\nlevel = "info" # mine\\n' >>/etc/photoncloud/controller.toml`);
+  const fault = '/etc/systemd/system/photoncloud-etcd.service.d/fault.conf';
+  await three.write(fault, '[Service]\nExecStart=\nExecStart=/bin/false\nRestartSec=0\n');
+  await underLoad(async () => {
+    await refuses(one, `add root@${two.ip} node-3 ${etcd}`, 1, /keeps ending.*The cluster works/s);
+    await three.must(`test ! -e /etc/photoncloud/ca; rm ${fault}`);
+    const printed = await succeeds(one, `control-plane add root@${two.ip} node-3 ${etcd}`);
+    assert.equal(printed.match(/etcd 3\.\S+ +(leader|follower) +running/g)?.length, 3, printed);
+    assert.match(printed, /survives the loss of 1 machine/);
+  });
+  assert.match(await one.read('/etc/photoncloud/controller.toml'), /# mine/);
+  assert.match(await three.read('/etc/photoncloud/controller.toml'), /level = "info"/);
+  await one.must('ls /var/lib/photoncloud-store.old-*/*; ! systemctl start photoncloud-chainfire');
+  await two.must('systemd-analyze security --threshold=30 photoncloud-etcd; pgrep -u photoncloud-etcd');
+  await four.must('test ! -e /etc/photoncloud/ca');
+  for (const machine of [one, two]) assert.match(await succeeds(machine, 'install --dry-run'), /no changes are needed/);
+  assert.match(await asAnna('audit list'), /member_added/);
+});
+
+test('the port between members accepts only members, and the store keeps its permissions', async () => {
+  const members = (files: string) =>
+    two.run(
+      `curl -sS --http1.1 --cacert /etc/photoncloud/prod-ca.crt --cert ${files}.crt --key ${files}.key https://${three.ip}:2380/members`,
+    );
+  assert.match((await members('/etc/photoncloud/etcd/server')).stdout, /peerURLs/);
+  assert.equal((await members('/etc/photoncloud/prod')).stdout, '');
+  await assert.rejects(asAnna('store export /tmp/all'), /denied permission/);
+});
+
+test('after a power cut of the first machine and a reboot of another, a person with the old configuration deploys', async () => {
+  await waitFor('a command to learn the members', () => asAnna('status; cat ~/.local/state/photoncloud/endpoints-*'));
+  await underLoad(async () => {
+    await four.cutPower();
+    await one.cutPower();
+    await four.boot();
+    const second = JSON.stringify(service('second', { placement: { constraints: ['app==other'] } }));
+    // A write during the election may time out.
+    await waitFor('the change', () => asAnna('apply -f -', second));
+    await waitFor('its instance', async () => /ready/.test(await asAnna('get instance second')));
+  });
+});
+
+test('a change that would lose the quorum is refused, and the lost machine is replaced', async () => {
+  await refuses(two, 'remove node-3', 2, /would lose its quorum/);
+  await refuses(two, `add node-4 ${etcd}`, 2, /is not healthy/);
+  await underLoad(async () => {
+    assert.match(await succeeds(two, 'control-plane remove node-1'), /could not delete the CA's keys.*replace the CA/s);
+    assert.match(await succeeds(two, `control-plane add ${four.ip} ${etcd}`), /node-4 +etcd.*running.*survives the loss of 1 machine/s);
+  });
+});
+
+test('when the lost machine returns, it boots without a quorum, and remove deletes its keys', async () => {
+  await one.boot();
+  await one.must('systemctl is-active photoncloud-agent');
+  assert.match(await succeeds(two, 'control-plane remove node-1'), /keeps \/etc\/photoncloud\/root-/);
+  assert.equal((await one.run('ls /etc/photoncloud /etc/systemd/system | grep -E "^ca$|etcd|controller|prod"')).stdout, '');
+  assert.match(await succeeds(one, 'install --dry-run'), /no changes are needed/);
+  await waitFor('its agent', async () => /node-1 +active +active +alive/.test(await asAnna('status')));
+});
+
+test('sync takes the members through a rotation of the CA', async () => {
+  await underLoad(async () => {
+    await succeeds(two, 'cert rotate-ca');
+    await succeeds(two, 'control-plane sync');
+    await waitFor('the next CA to sign', async () => /step 2 of 2.*etcd shows/s.test((await ctl(two, 'cert rotate-ca --status')).stdout));
+    await succeeds(two, 'control-plane sync');
+    await waitFor('new certificates', async () => !/etcd shows/.test(await succeeds(four, 'cert rotate-ca --status')));
+  });
+});

@@ -1,0 +1,228 @@
+// control-plane add, sync, remove and list: changes the machines that run etcd and a controller, over SSH.
+// Guarantees: changes no machine before all were checked, and one at a time. Can be repeated. The CA's keys go only to members and to
+// machines that the operator names, as input of a step.
+import { createReadStream, existsSync } from 'node:fs';
+import { isIPv4 } from 'node:net';
+import { count } from '#model/count.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import type { Controller } from '#model/generated.ts';
+import { etcdPaths } from '#model/installation.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import {
+  checkVersions,
+  clientUrl,
+  isHealthy,
+  limitsOf,
+  type Member,
+  planAdd,
+  planRemove,
+  toleranceOf,
+  votersOf,
+} from '#plan/install/control-plane.ts';
+import { listMembers } from '#store/etcd/members.ts';
+import { insist } from '#cli/commands/install/admin.ts';
+import { printTroubles } from '#cli/commands/install/machine.ts';
+import type { Context } from '#cli/context.ts';
+import type { Destinations } from '#cli/machines/destinations.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
+import { Machines, noNode, verifiedNodes } from './machines.ts';
+import { namesIn, type Shared } from './member-files.ts';
+
+export interface ChangeOptions {
+  sshUser?: string;
+  /** A program on this machine. */
+  etcd?: string;
+  allowOldEtcd?: boolean;
+}
+
+const addressesOf = (members: readonly Member[]): string[] => members.map(({ ip }) => ip);
+const say = ({ terminal }: Context, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
+
+export async function addMembers(context: Context & Destinations, names: readonly string[], options: ChangeOptions): Promise<number> {
+  if (options.etcd !== undefined && !existsSync(options.etcd))
+    throw new PhotonError('invalid_argument', 'this file does not exist', { where: options.etcd, expected: 'the program etcd' });
+  const machines = new Machines(context, options.sshUser);
+  const uploads: string[] = [];
+  try {
+    const members = await listMembers(context.connection);
+    const named: string[] = [];
+    for (const name of names) named.push(await machines.addressOf(name));
+    const joining = planAdd(members, named);
+    const voters = addressesOf(votersOf(members));
+    const moving = addressesOf(members.filter(({ isEmbedded }) => isEmbedded));
+    for (const ip of [...moving, ...joining]) if (!isIPv4(ip) || !(await machines.nodeAt(ip))) throw noNode(ip);
+    for (const ip of [...voters, ...joining]) await machines.shell(ip);
+    for (const ip of options.etcd === undefined ? [] : [...moving, ...joining]) {
+      uploads.push(ip);
+      say(context, ip, `copying ${options.etcd}`);
+      const script = `set -e; rm -f ${etcdPaths.upload}; cat >${etcdPaths.upload}; chmod 755 ${etcdPaths.upload}; sync ${etcdPaths.upload}`;
+      await (await machines.shell(ip)).run(script, createReadStream(options.etcd ?? ''));
+    }
+    if (!(await checkMachines(context, machines, members, { ...options, added: [...moving, ...joining] }))) return exitCodes.failed;
+    const shared = await readShared(machines, voters);
+    const isGiven = options.etcd !== undefined;
+    for (const ip of moving) {
+      say(context, ip, 'moving the store to etcd; apps continue, changes wait');
+      await machines.step(ip, voters, 'move', { isGiven });
+    }
+    return await report(context, await joinAll(context, machines, { voters, joining, shared, isGiven }));
+  } finally {
+    for (const ip of uploads) await (await machines.shell(ip)).run(`rm -f ${etcdPaths.upload}`).catch(() => undefined);
+    await machines.close();
+  }
+}
+
+/** Prints the troubles of the machines that get a member, and what their etcd cannot prevent. False after a failure. */
+async function checkMachines(
+  context: Context,
+  machines: Machines,
+  members: readonly Member[],
+  { added, allowOldEtcd = false, etcd }: ChangeOptions & { added: readonly string[] },
+): Promise<boolean> {
+  const { terminal } = context;
+  if (added.length === 0) return true;
+  const check = async (ip: string) => ({
+    ip,
+    ...(await machines.step(ip, addressesOf(members), 'check', { isGiven: etcd !== undefined })),
+  });
+  const checked = await Promise.all(added.map(check));
+  const troubles = checked.flatMap(({ ip, troubles }) => troubles.map((one) => ({ ...one, message: `${ip}: ${one.message}` })));
+  // A machine's answer must not look like a failure of this program.
+  const results = troubles.map((one) => ({ ...one, result: one.result === 'warn' ? ('warn' as const) : ('fail' as const) }));
+  if (printTroubles(terminal, results)) {
+    terminal.err('Nothing was changed.\n');
+    return false;
+  }
+  const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
+  terminal.err(`etcd ${[...new Set(versions)].join(', ')} cannot prevent this:\n`);
+  for (const { message } of limitsOf(versions)) terminal.err(`  - ${message}\n`);
+  const running = members.flatMap(({ isEmbedded, version }) => (isEmbedded ? [] : (version ?? [])));
+  checkVersions(versions, running, allowOldEtcd);
+  return true;
+}
+
+/** After `cert rotate-ca`, only one member has the newest CA. */
+async function readShared(machines: Machines, members: readonly string[]): Promise<Shared> {
+  const all = await Promise.all(members.map((ip) => machines.step(ip, members, 'share', {})));
+  const generations = Object.fromEntries(all.flatMap((shared) => Object.entries(shared.generations)));
+  const newestLast = all.flatMap((shared) => Object.entries(shared.others)).sort(([, a], [, b]) => a.changedMs - b.changedMs);
+  return { ...all.find(({ controller }) => controller !== undefined), generations, others: Object.fromEntries(newestLast) };
+}
+
+/** Returns the members. After a failure, those that have joined still get their controllers. */
+async function joinAll(
+  context: Context,
+  machines: Machines,
+  { isGiven, joining, shared, voters }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
+): Promise<string[]> {
+  const members = [...voters];
+  let failure: PhotonError | undefined;
+  try {
+    for (const ip of joining) {
+      say(context, ip, 'joining etcd');
+      await machines.step(ip, members, 'join', { isGiven, shared });
+      members.push(ip);
+    }
+  } catch (thrown) {
+    failure = asPhotonError(thrown);
+  }
+  // New controllers start first, so that one always runs.
+  for (const ip of members.toReversed()) {
+    say(context, ip, voters.includes(ip) ? 'updating its certificates and its controller' : 'starting a controller');
+    await machines.step(ip, members, 'update', { members, shared });
+  }
+  if (!failure) return members;
+  throw new PhotonError('process_failed', failure.describe(), {
+    next: `The cluster works, with etcd on ${members.join(', ')}. To continue, run the same command again`,
+  });
+}
+
+export async function removeMachine(context: Context & Destinations, name: string, { sshUser }: ChangeOptions): Promise<number> {
+  const { terminal } = context;
+  const machines = new Machines(context, sshUser);
+  try {
+    const members = await listMembers(context.connection);
+    const ip = await machines.addressOf(name);
+    const staying = planRemove(members, ip);
+    const isMember = addressesOf(members).includes(ip);
+    if (!isMember && !(await machines.nodeAt(ip)))
+      throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
+        next: 'See photoncloud-ctl control-plane list',
+      });
+    const healthy = addressesOf(staying.filter(isHealthy));
+    for (const other of healthy) await machines.shell(other);
+    const known = namesIn(await readShared(machines, healthy));
+    say(context, ip, isMember ? 'leaving etcd' : 'is no member of etcd');
+    if (isMember) await machines.step(healthy[0] ?? '', healthy, 'expel', { member: ip });
+    for (const other of healthy) {
+      say(context, other, 'updating its controller');
+      await machines.step(other, healthy, 'update', { members: addressesOf(staying) });
+    }
+    say(context, ip, "deleting its controller, its copy of the store and the CA's keys");
+    try {
+      for (const file of await machines.step(ip, healthy, 'leave', { known })) say(context, ip, `keeps ${file}, which has no known copy`);
+    } catch (thrown) {
+      say(context, ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
+      terminal.err(`If the machine returns, run this command again. If others may get its disk, replace the CA: ${rotation}\n`);
+    }
+    return await report(context, healthy);
+  } finally {
+    await machines.close();
+  }
+}
+
+const rotation = 'docs/control-plane.md#replace-the-ca';
+
+/** The addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
+async function controllerHosts(context: Context): Promise<string[]> {
+  const records = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
+  const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
+  return records.flatMap(({ api, endpoints = [] }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
+}
+
+/** Waits for the controllers of the `running` members, and lists the members. */
+async function report(context: Context, running: readonly string[]): Promise<number> {
+  const { learnEndpoints, signal } = context;
+  // After a change of the CA or of the members, the operator's connection may no longer work.
+  const now = context.over({ ...context.connection, endpoints: running.map(clientUrl) });
+  try {
+    await controllerHosts(now).catch((thrown: unknown) => {
+      const next = `The change is complete. If the CA was replaced, get a new certificate: ${rotation}`;
+      throw new PhotonError('store_unreachable', asPhotonError(thrown).describe(), { next });
+    });
+    await insist(signal, 'the controllers', async () => {
+      const hosts = await controllerHosts(now);
+      return running.every((ip) => hosts.includes(ip)) || undefined;
+    });
+    await learnEndpoints?.(now);
+    return await printMembers(now);
+  } finally {
+    await now.audit.close();
+    await now.store.close();
+  }
+}
+
+export async function printMembers(context: Context): Promise<number> {
+  const { terminal } = context;
+  const members = await listMembers(context.connection);
+  const tolerance = toleranceOf(members);
+  const [nodes, hosts] = tolerance < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
+  const rows = members.map(({ ip, isEmbedded, state, version }) => ({
+    ip,
+    node_id: nodes.find((node) => node.ip === ip)?.node_id,
+    store: isEmbedded ? 'embedded' : 'etcd',
+    version: isEmbedded ? undefined : version,
+    state,
+    controller: hosts ? (hosts.includes(ip) ? 'running' : 'missing') : 'unknown',
+  }));
+  printResult(context, { members: rows, tolerated_losses: tolerance }, () => {
+    const cells = rows.map(({ controller, ip, node_id: id = '-', state, store, version = '' }) =>
+      [ip, id, `${store} ${version}`.trim(), state, controller].map((text) => ({ text })),
+    );
+    terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
+    const survives = tolerance > 0 ? `survives the loss of ${count(tolerance, 'machine')}` : 'does not survive the loss of a machine';
+    terminal.out(`\nThe control plane ${tolerance < 0 ? 'has no quorum: apps continue, changes wait' : survives}.\n`);
+  });
+  return tolerance < 0 ? exitCodes.failed : exitCodes.done;
+}

@@ -1,0 +1,132 @@
+// Replaces the embedded store of this machine by an etcd with one member, at the same address.
+// Guarantees: no client reaches either store during the copy. One file, etcd's settings, decides which of the two units starts, and is
+// written only after the copy was compared. So a failure or a power cut at any moment leaves one complete store.
+// Callers must: start both units and the controller afterwards, however this ends.
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { chown, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import { etcdPaths, installPaths, installPorts, unitPrograms } from '#model/installation.ts';
+import { createAuthorities } from '#pki/ca/authority.ts';
+import { issueStoreCertificate } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { clientUrl, isHealthy } from '#plan/install/control-plane.ts';
+import { storeFilesDir } from '#plan/store/store-tls.ts';
+import { diskFiles, makeDirectory } from '#platform/system/files.ts';
+import { removeUnit, startUnit } from '#platform/system/release.ts';
+import { systemctl } from '#platform/system/systemd.ts';
+import { readState } from '#store/etcd/members.ts';
+import type { StoreOptions } from '#store/options.ts';
+import { insist } from '#cli/commands/install/admin.ts';
+import { copyBetween } from '#cli/commands/store/export-import.ts';
+import type { Context } from '#cli/context.ts';
+import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
+
+const embedded = unitPrograms['photoncloud-chainfire'];
+const unfinished = `${etcdPaths.data}.new`;
+
+/** Resolves when the first endpoint has a leader. */
+export async function untilHealthy(signal: AbortSignal, options: StoreOptions, endpoint: string): Promise<void> {
+  await insist(signal, `the store at ${endpoint}`, async () => isHealthy(await readState(options, endpoint)) || undefined);
+}
+
+export function moveStore(context: Context, ip: string): Promise<void> {
+  return withStore(context, async ({ access, admin, storeCa }) => {
+    if (!(await access.isOn()))
+      throw new PhotonError('unsupported', 'the permissions of the store are off', { next: 'Run photoncloud-ctl store secure first' });
+    const settings = settingsOf(context, ip, [ip]);
+    await writeCertificates(ip, storeCa);
+    // Only enables it, as its settings are missing.
+    await startUnit('photoncloud-etcd');
+    await systemctl('stop', 'photoncloud-controller', 'photoncloud-chainfire');
+    try {
+      await copyOffline(admin, settings, storeCa.roots());
+      await diskFiles.rename(unfinished, etcdPaths.data);
+    } finally {
+      await rm(unfinished, { recursive: true, force: true });
+    }
+    await writeEtcdSettings(settings);
+    try {
+      await startUnit('photoncloud-etcd');
+      await untilHealthy(context.signal, admin.connection, clientUrl(ip));
+    } catch (thrown) {
+      await removeUnit('photoncloud-etcd');
+      await rm(etcd.settings);
+      throw thrown;
+    }
+    await retireEmbeddedStore();
+  });
+}
+
+/** Runs both stores on loopback. Until its permissions are on, etcd trusts only a CA that exists in this process. */
+async function copyOffline(
+  { clock, clusterId, connection, signal }: Context,
+  settings: Record<string, string>,
+  roots: string,
+): Promise<void> {
+  const now = clock.now();
+  const { issuing, root } = createAuthorities({ clusterId, now });
+  const { privateKey, privateKeyPem: key } = generateKey();
+  const request = { clusterId, client: { kind: 'controller' }, publicKey: privateKey, now, lifetimeMs: 86_400_000 } as const;
+  const identity = { ca: roots, cert: issueStoreCertificate(issuing, request).certPem + issuing.certPem, key };
+  const [from, to] = [`https://127.0.0.1:${installPorts.storePeers}`, clientUrl('127.0.0.1')];
+  const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
+  const target: StoreOptions = { endpoints: [to], identity: () => identity };
+  const ids = await idsOf(etcd.user);
+  const trusted = join(unfinished, 'ca.crt');
+  await rm(unfinished, { recursive: true, force: true });
+  makeDirectory(unfinished);
+  await diskFiles.write(trusted, root.certPem, 0o644);
+  await chown(unfinished, ids.uid, ids.gid);
+  const env = {
+    ...settings,
+    ETCD_DATA_DIR: unfinished,
+    ETCD_LISTEN_CLIENT_URLS: to,
+    ETCD_TRUSTED_CA_FILE: trusted,
+    ETCD_INITIAL_CLUSTER_STATE: 'new',
+    ETCD_INITIAL_CLUSTER_TOKEN: randomUUID(),
+  };
+  const flags = ['--data-dir', installPaths.store, '--listen-client-url', from];
+  const stores = [
+    startStore(`${installPaths.current}/photoncloud-chainfire`, flags, { ...(await idsOf(embedded.user)), env: { PATH: '/usr/bin:/bin' } }),
+    startStore(etcdPaths.program, [], { ...ids, env }),
+  ];
+  const copy = async (): Promise<void> => {
+    await Promise.all([untilHealthy(signal, source, from), untilHealthy(signal, target, to)]);
+    const { rights } = await copyBetween(source, target, { clock, force: false });
+    if (rights !== 'restored') throw new PhotonError('process_failed', 'could not turn on the permissions of etcd');
+  };
+  try {
+    await Promise.race([copy(), ...stores.map(({ ended }) => ended.then((error) => Promise.reject(error)))]);
+  } finally {
+    await Promise.all(stores.map(({ stop }) => stop()));
+  }
+  await rm(trusted);
+}
+
+/** `ended` resolves with the end of its output. */
+function startStore(program: string, args: string[], options: { uid: number; gid: number; env: Record<string, string> }) {
+  const child = spawn(program, args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
+  let output = '';
+  child.stderr.on('data', (more: Buffer) => (output = (output + more.toString()).slice(-500)));
+  child.on('error', ({ message }) => (output += message));
+  const ended = new Promise<PhotonError>((resolve) => {
+    child.once('close', () => resolve(new PhotonError('process_failed', `${program} has ended: ${output.trim()}`)));
+  });
+  const stop = async (): Promise<void> => {
+    child.kill();
+    await ended;
+  };
+  return { ended, stop };
+}
+
+/** Keeps its data under another name, without the unit, the settings and the certificate that it needs to start. Can be repeated. */
+export async function retireEmbeddedStore(): Promise<void> {
+  if (!existsSync(installPaths.store)) return;
+  await removeUnit('photoncloud-chainfire');
+  await rm(embedded.settings, { force: true });
+  await rm(join(installPaths.store, storeFilesDir), { recursive: true, force: true });
+  await rename(installPaths.store, `${installPaths.store}.old-${Date.now()}`);
+}

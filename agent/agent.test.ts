@@ -351,7 +351,7 @@ test('apps that died with their engine are unhealthy, also for a restarted agent
     for (const id of ['web-0', 'web-1', 'web-2']) await bed.untilState(id, 'ready');
     bed.host.docker.up = false;
     bed.host.docker.crash('web-0', 137);
-    assert.equal((await bed.untilState('web-0', 'unhealthy', 60_000)).reason_code, 'probe_failed');
+    assert.equal((await bed.untilState('web-0', 'unhealthy', 60_000)).reason_code, 'engine_lost');
     first.life.end();
     bed.run();
     bed.host.docker.crash('web-1', 137);

@@ -143,7 +143,7 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
 
 /** The parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
-  const { hooks, cleaner, outputs, filter, localCalls, localTargets, mesh, paths } = named.context;
+  const { hooks, cleaner, disks, outputs, filter, localCalls, localTargets, mesh, paths } = named.context;
   const { signer } = interfaces;
   const sidecars = async () => {
     const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
@@ -176,6 +176,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     // Watches and timers: they start once the saved state is loaded, and running actions can use them until their end.
     named.records,
     named.revocations,
+    disks,
     filter,
     localTargets,
     localCalls,

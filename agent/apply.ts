@@ -17,6 +17,7 @@ import type { FilterObserver } from './packet-filter/observe.ts';
 import type { ImageCleaner } from './images/image-cleaner.ts';
 import type { Hooks } from './health/pre-stop-hooks.ts';
 import type { NodeIdentity } from './identity/node-certificate.ts';
+import type { DiskWatch } from './state/disk-watch.ts';
 import type { TaskOutputs } from './state/job-output.ts';
 import type { AgentInterfaces } from './interfaces.ts';
 import type { ServiceUsers } from './processes/service-users.ts';
@@ -37,6 +38,7 @@ export interface ApplyContext {
   /** `service/instance` → restarts by this run of the agent. */
   restarts: Map<string, number>;
   cleaner: ImageCleaner;
+  disks: DiskWatch;
   hooks: Hooks;
   outputs: TaskOutputs;
   /** Flags of the sidecars that depend on the packet filter. */

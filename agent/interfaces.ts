@@ -12,6 +12,7 @@ import type {
   Signer,
   Store,
 } from '#platform/ports.ts';
+import type { UnusableDisk } from '#plan/node/snapshot.ts';
 import type { DiskSpace } from '#plan/usage/usage.ts';
 import type { UserIds } from './processes/users.ts';
 import type { Engines } from './drivers/engines.ts';
@@ -94,6 +95,8 @@ export interface AgentInterfaces {
   usage?: Part;
   /** The disk with the engines' images and volumes; undefined if it is on another machine, or not known yet. */
   engineDisk?: () => Promise<DiskSpace | undefined>;
+  /** Of the disks with `data_dir` and with the engines' storage. Never rejects. */
+  unusableDisks?: () => Promise<UnusableDisk[]>;
   /** Learns which volumes are in use. */
   volumes?: Part;
   /** Absent without a controller, which writes each push to the audit. */

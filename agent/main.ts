@@ -50,7 +50,7 @@ import { findSidecarUser } from './sidecar/user.ts';
 import { openOwnStore } from './store.ts';
 import { Archives } from './state/archives.ts';
 import { DirectorySizes } from './usage/directory-sizes.ts';
-import { createMeasure, engineDiskOf } from './usage/measure.ts';
+import { createMeasure, engineDiskOf, unusableDisksOf } from './usage/measure.ts';
 import { UsageMeter } from './usage/meter.ts';
 import { createUsageMetrics } from './usage/metrics.ts';
 import { NodeVolumes } from './usage/volumes.ts';
@@ -108,6 +108,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     facts,
     usage,
     engineDisk: () => engineDiskOf(drivers),
+    unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     addresses: machineAddresses,
     uid: process.getuid?.() ?? 0,
     version,

@@ -24,6 +24,7 @@ import { ServiceUsers } from './processes/service-users.ts';
 import { AgentIdentity } from './state/agent-identity.ts';
 import { Dependencies } from './state/dependencies.ts';
 import { DesiredStateReader } from './state/desired.ts';
+import { DiskWatch } from './state/disk-watch.ts';
 import { TaskOutputs } from './state/job-output.ts';
 import { NodeRecords } from './state/node-records.ts';
 import { NodeReports } from './state/node-reports.ts';
@@ -123,6 +124,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
+    disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),

@@ -38,6 +38,8 @@ interface RequestOptions<T> {
   ask: () => Promise<T>;
   /** Makes `answer` wait only briefly; called when a late answer has arrived. */
   onLate?: () => void;
+  /** Without `onLate`: called when the program answers again after it has hung. */
+  onBack?: () => void;
 }
 
 /** A request to one program. Only one is open at a time. */
@@ -45,20 +47,23 @@ class SingleRequest<T> {
   readonly #options: RequestOptions<T>;
   #open: Promise<Observed<T>> | undefined;
   #late: Observed<T> | undefined;
+  #hangs = false;
 
   constructor(options: RequestOptions<T>) {
     this.#options = options;
   }
 
   async answer(): Promise<Observed<T>> {
-    const { clock, what, onLate } = this.#options;
+    const { clock, what, onBack, onLate } = this.#options;
     const silence: Observed<T> = { known: false, reason: `${what} does not answer` };
     if (this.#open && !onLate) return silence;
     const late = this.#late;
     this.#late = undefined;
     if (late) return late;
     const open = (this.#open ??= this.#ask());
+    if (this.#hangs) return silence;
     const answer = await within(clock, onLate ? briefPatienceMs : enginePatienceMs, open, silence);
+    this.#hangs = answer === silence && onBack !== undefined;
     if (answer === silence && onLate && this.#open === open) {
       void open.then((value) => {
         this.#late = value;
@@ -69,9 +74,15 @@ class SingleRequest<T> {
   }
 
   #ask(): Promise<Observed<T>> {
-    const asked = this.#options.ask().then((value): Observed<T> => ({ known: true, value }), unknownAfter);
-    void asked.then(() => {
+    const { ask, clock, onBack } = this.#options;
+    const askedAtMs = clock.monotonic();
+    const asked = ask().then((value): Observed<T> => ({ known: true, value }), unknownAfter);
+    void asked.then(({ known }) => {
       this.#open = undefined;
+      const hasTimedOut = !known && clock.monotonic() - askedAtMs >= enginePatienceMs / 2;
+      if (!this.#hangs || hasTimedOut) return;
+      this.#hangs = false;
+      onBack?.();
     });
     return asked;
   }
@@ -123,6 +134,7 @@ export interface EngineWarnings {
 
 export interface Machine {
   engines: NodeSnapshot['engines'];
+  alive: NonNullable<NodeSnapshot['alive']>;
   networks: Observed<readonly UnitNetwork[]>;
   processes: Observed<readonly ObservedProcess[]>;
   caddy: Observed<unknown>;
@@ -152,11 +164,11 @@ export class Observer {
     const engines = listEngines(interfaces.engines);
     this.#engines = engines.map((engine) => ({
       driver: engine.driver,
-      units: new SingleRequest({ clock, what: engine.title, ask: () => engine.list() }),
+      units: new SingleRequest({ clock, what: engine.title, ask: () => engine.list(), onBack: onLate }),
       info: new SingleRequest({ clock, what: engine.title, ask: () => engine.info(), onLate }),
     }));
     const { networks, title = '' } = engines.find((engine) => engine.networks) ?? {};
-    this.#networks = networks && new SingleRequest({ clock, what: title, ask: () => networks.list() });
+    this.#networks = networks && new SingleRequest({ clock, what: title, ask: () => networks.list(), onBack: onLate });
     this.#processes = new SingleRequest({ clock, what: 'the process starter', ask: () => processes.list() });
     const ask = (): Promise<unknown> => caddy?.config() ?? Promise.resolve(undefined);
     this.#caddy = new SingleRequest({ clock, what: "Caddy's admin API", ask, onLate });
@@ -171,7 +183,12 @@ export class Observer {
       this.#processes.answer(),
       options.caddy && this.#interfaces.caddy ? this.#caddy.answer() : unasked,
     ]);
-    return { engines: Object.fromEntries(engines), networks, processes, caddy };
+    const alive: Partial<Record<DriverName, ReadonlySet<string>>> = {};
+    for (const [driver, { known }] of engines) {
+      const ids = known ? undefined : await this.#interfaces.engines[driver]?.alive?.();
+      if (ids) alive[driver] = ids;
+    }
+    return { engines: Object.fromEntries(engines), alive, networks, processes, caddy };
   }
 
   /** The warnings of all engines together; undefined if one of them does not answer. */

@@ -121,6 +121,8 @@ export class SnapshotMaker {
       grants: reading.desired.grants ?? [],
       untouched: new Set(reading.desired.untouched),
       engines: machine.engines,
+      alive: machine.alive,
+      unusableDisks: this.#context.disks.unusable(),
       networks: machine.networks,
       ...(processUsers && { processUsers }),
       ...(confinedUids && { confinedUids }),

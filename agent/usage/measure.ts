@@ -1,8 +1,11 @@
 // Measures the usage of the machine, and asks the drivers for that of their units.
 // Guarantees: never rejects; what can't be read is absent.
-import { stat, statfs } from 'node:fs/promises';
+import { constants } from 'node:fs';
+import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/generated.ts';
 import type { Driver } from '#agent/drivers/driver.ts';
+import { isFull } from '#plan/node/disks.ts';
+import type { UnusableDisk } from '#plan/node/snapshot.ts';
 import type { Unit } from '#plan/shared/unit.ts';
 import { usageOfMachine } from '#plan/usage/files.ts';
 import type { DiskSpace, Usage } from '#plan/usage/usage.ts';
@@ -43,6 +46,24 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
 /** The disk with the node's images and volumes; undefined if it is on another machine, or not known yet. */
 export async function engineDiskOf(drivers: readonly Driver[]): Promise<DiskSpace | undefined> {
   return (await spaceOf(storageOf(drivers)))[0];
+}
+
+/** Those of `dataDir` and the drivers' storage that are full or read-only. */
+export async function unusableDisksOf(dataDir: string, drivers: readonly Driver[]): Promise<UnusableDisk[]> {
+  const found: UnusableDisk[] = [];
+  for (const path of [dataDir, ...storageOf(drivers)]) {
+    // The agent's unit may make a directory read-only for the agent alone.
+    if ((await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`))) found.push({ path, problem: 'read_only' });
+    else if (await statfs(path).then(isFull, () => false)) found.push({ path, problem: 'full' });
+  }
+  return found;
+}
+
+function writeError(path: string): Promise<string | undefined> {
+  return access(path, constants.W_OK).then(
+    () => undefined,
+    ({ code }: NodeJS.ErrnoException) => code,
+  );
 }
 
 function storageOf(drivers: readonly Driver[]): string[] {

@@ -190,7 +190,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
     made = await init();
   }
   if (made.code !== 0) throw new Error(`init failed: ${made.stdout}${made.stderr}`);
-  await setTimings(ctl, { lease_s: longLeaseS, ...options.timings });
+  await setTimings(ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS, ...options.timings });
 
   const stored: Stored = {
     clusterId,

@@ -7,7 +7,7 @@ import { keyOf, leaderKey, parseKey } from '#model/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { isStranded } from '#plan/cluster/services/instances.ts';
-import { delaysStarts } from '#plan/cluster/nodes/node-health.ts';
+import { isUnfit } from '#plan/cluster/nodes/faults.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { History, StoredRecord } from './history.ts';
 import type { Trace } from './trace.ts';
@@ -231,7 +231,7 @@ export class Laws {
       (other) =>
         !history.wasAbsentWithin(other.record.node_id, viewAgeMs) &&
         // An instance that should have stopped long ago does not count if its engine can't confirm its state.
-        !isStranded({ nowMs }, history.node(other.record.node_id), history.assignmentOf(other.record)),
+        !isStranded({ nowMs }, history.node(other.record.node_id), history.assignmentOf(other.record), other.record),
     );
     const draining = alive.filter((other) => (other.record.desired ?? 'running') !== 'running').length;
     const most = Math.max(...limits.map((bounds) => bounds.most + Math.min(bounds.overlap, draining)));
@@ -266,8 +266,7 @@ export class Laws {
     const nodeKey = keyOf(clusterId, 'node', record.node_id);
     if (!node || node.intent === 'draining' || history.wasEditedWithin(nodeKey, viewAgeMs) || history.wasEditedWithin(key, viewAgeMs))
       return true;
-    // An instance that never started may move if its node can't start any.
-    if (record.state === 'starting' && record.container_id === undefined && delaysStarts(node)) return true;
+    if (isUnfit(node)) return true;
     return record.reason_code === 'port_taken';
   }
 

@@ -7,6 +7,7 @@ import { machinePortsOf, publicationsOf } from './publish.ts';
 export interface Timings {
   lease_s: number;
   node_grace_s: number;
+  unfit_after_s: number;
   heartbeat_s: number;
   events_ttl_s: number;
 }
@@ -17,6 +18,7 @@ export function timingsOf(meta: t.ClusterMeta | undefined): Timings {
   return {
     lease_s: timings.lease_s ?? 15,
     node_grace_s: timings.node_grace_s ?? 30,
+    unfit_after_s: timings.unfit_after_s ?? 20,
     heartbeat_s: timings.heartbeat_s ?? 30,
     events_ttl_s: timings.events_ttl_s ?? 10_800,
   };

@@ -1145,6 +1145,10 @@ export interface ClusterMeta {
      */
     node_grace_s?: number;
     /**
+     * Seconds from a node's report that it cannot do its work until its instances move. Must be longer than a restart of dockerd.
+     */
+    unfit_after_s?: number;
+    /**
      * Seconds between heartbeats of a node.
      */
     heartbeat_s?: number;

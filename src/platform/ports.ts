@@ -126,6 +126,8 @@ export interface Engine {
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }>;
   /** Units with the labels of this cluster and node, in any state. A failure means unknown, never empty. */
   list(): Promise<Unit[]>;
+  /** Ids of the units that have a process on this machine, read without the engine; undefined if the kernel hides processes. */
+  alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
   start(id: string): Promise<void>;

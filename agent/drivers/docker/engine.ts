@@ -25,6 +25,7 @@ import { DockerNetworks } from './networks.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
 import { outputBytes, outputOf } from '#agent/processes/output.ts';
+import { listKernelDirectory, readKernelFile } from '#agent/usage/kernel-files.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
@@ -217,6 +218,14 @@ class DockerEngine implements ContainerEngine {
     for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
     for (const known of this.#last.keys()) if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
     return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+  }
+
+  /** The cgroup of a container has its id in its name. */
+  async alive(): Promise<ReadonlySet<string> | undefined> {
+    if ((await readKernelFile('/proc/1/cgroup')) === undefined) return undefined;
+    const pids = (await listKernelDirectory('/proc')).filter((name) => /^\d+$/.test(name));
+    const cgroups = await Promise.all(pids.map((pid) => readKernelFile(`/proc/${pid}/cgroup`)));
+    return new Set(cgroups.join().match(/[0-9a-f]{64}/g));
   }
 
   async #listed(instance?: string): Promise<Docker.ContainerInfo[]> {
@@ -568,6 +577,9 @@ class DockerEngine implements ContainerEngine {
         for (const tell of this.#subscribers) tell(instance);
       },
       onOomKill: (id) => this.#oomKills.set(id, (this.#oomKills.get(id) ?? 0) + 1),
+      onSilence: () => {
+        for (const tell of this.#subscribers) tell();
+      },
       onLive: (live) => {
         if (live) this.#live = true;
         else this.#stopCaching();

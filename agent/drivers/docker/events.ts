@@ -20,11 +20,14 @@ export interface EventOptions {
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
   /** Called once for each kill for lack of memory, before `onChange`. */
   onOomKill: (containerId: string) => void;
+  /** Called if the engine may have ended, or may hang. */
+  onSilence: () => void;
   /** Whether a stream is connected. Without one, the caller must not cache anything. */
   onLive: (live: boolean) => void;
 }
 
 const pingEveryMs = 10_000;
+const slowPingMs = 2000;
 const replaceAfterMs = 300_000;
 const backoffMs = { first: 200, longest: 10_000 };
 /** Others, such as exec and attach, do not change the state. A health check is reported only if it changes the health. */
@@ -84,7 +87,7 @@ export class DockerEvents {
   }
 
   async #run(): Promise<void> {
-    const { clock, log, onLive } = this.#options;
+    const { clock, log, onLive, onSilence } = this.#options;
     while (!this.#closing.signal.aborted) {
       this.#abort = new AbortController();
       try {
@@ -97,6 +100,7 @@ export class DockerEvents {
       this.#cut();
       onLive(false);
       if (this.#closing.signal.aborted) return;
+      onSilence();
       const delayMs = Math.min(backoffMs.longest, backoffMs.first * 2 ** Math.min(this.#failures++, 10));
       await clock.sleep(delayMs, this.#closing.signal).catch(() => undefined);
     }
@@ -125,15 +129,19 @@ export class DockerEvents {
   }
 
   #watchdog(abort: AbortController): void {
-    const { clock, unary } = this.#options;
+    const { clock, onSilence, unary } = this.#options;
     this.#timers.push(
       clock.after(pingEveryMs, () => {
-        unary.ping().then(
-          () => {
-            if (!abort.signal.aborted && !this.#closing.signal.aborted) this.#watchdog(abort);
-          },
-          () => abort.abort(),
-        );
+        const slow = clock.after(slowPingMs, onSilence);
+        unary
+          .ping()
+          .finally(() => slow.cancel())
+          .then(
+            () => {
+              if (!abort.signal.aborted && !this.#closing.signal.aborted) this.#watchdog(abort);
+            },
+            () => abort.abort(),
+          );
       }),
     );
   }

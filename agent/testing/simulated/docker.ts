@@ -90,6 +90,7 @@ export class SimulatedDocker {
       title: 'the Docker engine',
       info: () => pass('info', () => ({ version: 'simulated', liveRestore: this.liveRestore, missingLimits: this.missingLimits })),
       list: () => pass('list', () => this.#list(identity)),
+      alive: () => Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
       images: {
         ensure: (image, signal) => pass('ensureImage', () => this.#ensureImage(image, signal)),
         list: () => pass('images.list', () => this.#listImages(clusterId)),

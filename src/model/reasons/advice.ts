@@ -26,6 +26,8 @@ export interface About {
   signers?: readonly string[];
 }
 
+const checkEngine = "check that the engine runs on the node (systemctl status docker), and the agent's socket setting";
+
 const unnamed: About = {
   node: 'NODE',
   service: 'SERVICE',
@@ -107,6 +109,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   // Services and their rollouts.
   no_node: 'free capacity on a node, add a node, or ask for less: placement, resources, ports',
   node_unfit: ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
+  moves_soon: 'repair the node: photoncloud-ctl status shows its conditions',
   no_matching_node: ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
   bound: ({ release }, { volume }) =>
     `${volume === undefined ? 'to let it move' : 'to start elsewhere without its data'}: ${release}; or scale the service down`,
@@ -162,11 +165,14 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   unmanaged: ({ instance }) => `stop it, then delete its record: ${deleteCommand(instance)}`,
   leaves_last: 'nothing: it stops by itself',
   replacement_pending: ({ node, service }) => `run photoncloud-ctl why service/${service}; to end the drain: ${uncordonCommand(node)}`,
-  engine_unreachable: "check that the engine runs on the node (systemctl status docker), and the agent's socket setting",
+  engine_unreachable: checkEngine,
+  engine_lost: checkEngine,
   engine_failed: "read the engine's log on the node; the agent retries",
   live_restore_off: 'set "live-restore": true in daemon.json on the node',
   limits_off: 'run docker info on the node: its warnings name the missing kernel features; turn them on in the boot options',
   disk_full: 'free disk space on the node',
+  no_space: 'free disk space on the node',
+  disk_read_only: 'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
   disk_low:
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   address_gone: ({ edit }) =>

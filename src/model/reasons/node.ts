@@ -17,10 +17,16 @@ export type AddressRefusal = keyof typeof addressRefusals;
 export const nodeReasons = {
   // Its agent and its engines.
   engine_unreachable: row({ problem: 'text', driver: 'text?', advice: 'text?' }, ({ problem }) => problem),
+  engine_lost: row(
+    { problem: 'text', advice: 'text?' },
+    ({ problem }) => `its container does not run, and the agent can't start it: ${problem}`,
+  ),
   processes_unknown: row({ problem: 'text' }, ({ problem }) => `the agent can't list its processes: ${problem}`),
   live_restore_off: row({}, () => 'dockerd runs without live-restore: if it restarts, every container here restarts'),
   limits_off: row({ limits: 'texts' }, ({ limits }) => `Docker ignores these limits of containers: ${limits.join(', ')}`),
   disk_low: row({ path: 'text' }, ({ path }) => `the disk with ${path} is almost full`),
+  no_space: row({ path: 'text' }, ({ path }) => `the disk with ${path} has no free space or inodes`),
+  disk_read_only: row({ path: 'text' }, ({ path }) => `the disk with ${path} is read-only`),
   environment_mismatch: row(
     { agent: 'text', cluster: 'text' },
     ({ agent, cluster }) => `cluster.environment is ${agent} in the configuration of the agent; the cluster is ${cluster}, which counts`,

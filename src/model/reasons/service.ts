@@ -20,6 +20,10 @@ export const serviceReasons = {
     { instance: 'text', node: 'text', problem: 'text', volume: 'text?' },
     ({ instance, problem, volume }) => `${instance} can't move, though ${problem}: ${tieText(volume)}`,
   ),
+  moves_soon: row(
+    { instance: 'text', node: 'text', problem: 'text' },
+    ({ instance, node, problem }) => `node ${node} ${problem}: ${instance} moves unless the node recovers`,
+  ),
   pinned: row(
     { instance: 'text', node: 'text' },
     ({ instance, node }) => `${instance} stays with node ${node}, which is failed: ${tieText(undefined)}`,

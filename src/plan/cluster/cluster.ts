@@ -16,6 +16,7 @@ import { admitRequest, endUngranted } from './services/grants.ts';
 import { type IngressPlan, planIngress } from './ingress.ts';
 import { hasRuns, planPreviousJob, planJob } from './jobs/jobs.ts';
 import { planManaged } from './services/managed/reconcile.ts';
+import { isUnfit } from './nodes/faults.ts';
 import { planNodes } from './nodes/node-status.ts';
 import type { Plan } from '#plan/shared/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
@@ -118,8 +119,9 @@ function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
   if (service.mode === 'global' || context.joinedWith(name).length > 0) return false;
-  // An instance that does not start may move after a while, or when another node changes.
-  return ![...(context.snapshot.tables.instances.get(name)?.values() ?? [])].some(({ record }) => record.state === 'starting');
+  // An instance on a node with a fault may move when another node changes.
+  const instances = [...(context.snapshot.tables.instances.get(name)?.values() ?? [])];
+  return !instances.some(({ record }) => isUnfit(context.nodes.get(record.node_id).entry?.record ?? {}));
 }
 
 /** Undefined if its record is deleted. */

@@ -1,6 +1,7 @@
 // The engines in the snapshot of a node. Pure.
 import type { Unit } from '#plan/shared/unit.ts';
 import { abilitiesOf, driverNames } from '#model/drivers.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
 import type { DriverName } from '#model/generated.ts';
 import type { NodeSnapshot } from './snapshot.ts';
 
@@ -20,4 +21,13 @@ export function networkDriverOf(snapshot: Seen): DriverName | undefined {
 export function knownUnits({ engines }: Seen, driver: DriverName | undefined): readonly Unit[] {
   const engine = driver && engines[driver];
   return engine?.known ? engine.value : [];
+}
+
+/** Why a unit does not run, if its engine does not answer and the kernel has no process of it. */
+export function whyLost({ alive, engines, packetFilter }: NodeSnapshot, driver: DriverName, id: string | undefined): Reason | undefined {
+  const engine = engines[driver];
+  // An engine without a bridge here may run its units on another machine.
+  const isHere = packetFilter?.lastNetworks?.some(({ bridge }) => bridge !== undefined);
+  if (!isHere || engine?.known !== false || id === undefined || alive?.[driver]?.has(id) !== false) return undefined;
+  return reasonOf('engine_lost', { problem: engine.reason, advice: engine.advice });
 }

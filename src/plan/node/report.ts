@@ -4,7 +4,7 @@
 import { driverOff, isLeaving, type LocalInstance } from './local-instances.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/generated.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
-import { enabledDrivers } from './engines.ts';
+import { enabledDrivers, whyLost } from './engines.ts';
 import {
   explainedFields,
   explainReason,
@@ -15,6 +15,7 @@ import {
   type ReasonFields,
   reasonFieldsOf,
   reasonOf,
+  sentenceOf,
 } from '#model/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { timestamp } from '#model/time.ts';
@@ -34,11 +35,20 @@ import { needsMesh, portOf } from './service-addresses.ts';
 import { appEndpoint } from './containers/address.ts';
 import { hasMeshPorts, isServed, takenPort } from './mesh.ts';
 import { takenAddresses } from './new-ports.ts';
-import { downAfterExits, instanceKey, instanceName, meshKey, type NodePlan, type NodeSnapshot, type TaskEnd } from './snapshot.ts';
+import {
+  downAfterExits,
+  instanceKey,
+  instanceName,
+  meshKey,
+  meshProcessOf,
+  type NodePlan,
+  type NodeSnapshot,
+  type TaskEnd,
+} from './snapshot.ts';
 import { appliedRevision, uncertifiedHosts } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
-import { filterProblem } from './packet-filter/packet-filter.ts';
+import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
 import { trustedHere } from './certificates/trust-bundle.ts';
 
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
@@ -51,15 +61,17 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   const task = isLeaving(work) ? undefined : taskVerdict(snapshot, work, record);
   if (task) return task;
   const waits = whyNotRunning(snapshot, plan, work, record);
+  const driver = driverOf(work.assignment);
+  // A task ends by itself, and only its engine knows how.
+  const lost = driver && !work.assignment.job ? whyLost(snapshot, driver, record.container_id) : undefined;
   if (isLeaving(work)) {
     // An unreachable engine recovers by itself. If the driver is off, the operator must turn it on.
-    const driver = driverOf(work.assignment);
     const off = driver !== undefined && snapshot.engines[driver] === undefined;
     const gone = phaseOf(work, snapshot.monotonicMs) === 'gone';
     // An agent that lost its state files does not know that the unit was started, but the record has its id.
     if (gone && !(off && record.container_id !== undefined)) return { state: 'gone' };
     if (neverBegan(snapshot, work, record)) return { state: 'gone' };
-    const reason = off ? driverOff(work.assignment, driver) : hookProblem(snapshot, work.name);
+    const reason = off ? driverOff(work.assignment, driver) : (lost ?? hookProblem(snapshot, work.name));
     return { state: 'draining', ...(reason && reasonFields(reason)) };
   }
   const { endedWith, watch } = work.memory;
@@ -67,8 +79,9 @@ export function verdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: LocalIns
   if (endedWith === 0) return { state: 'completed' };
   if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
   if (snapshot.isShuttingDown && work.outage === 'stop') return notReady(record, reasonFields(reasonOf('rebooting')));
+  if (lost) return notReady(record, reasonFields(lost));
   if (work.isResting && record.state !== 'starting') return notReady(record, whyResting(waits));
-  if (driverOf(work.assignment)) {
+  if (driver) {
     if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
     // Probes of the app do not need the engine.
     if (!work.unit.known) return work.memory.probe ? verdictOfProbe(snapshot, work, record) : kept;
@@ -140,6 +153,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   const whyUnserved = waitedMs >= sidecarPatienceMs ? reasonFields(taken ?? reasonOf('sidecar_pending')) : undefined;
   // First, because callers also use an instance whose probe times out.
   if (taken !== undefined) return notReady(record, whyUnserved);
+  const down = needsMesh(snapshot, work.assignment) ? whySidecarDown(snapshot, work.assignment.service) : undefined;
+  if (down) return notReady(record, reasonFields(down));
   const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
   // An image may have a check of its own, also if the app has no port.
   if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
@@ -167,6 +182,15 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   if (settlesInMs(work, snapshot.nowMs) !== undefined) return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
   if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
   return { state: 'ready' };
+}
+
+/** Why the sidecar of a service serves no call, unless it only restarts. */
+function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason | undefined {
+  if (!mesh.processes.known || mesh.served.has(service)) return undefined;
+  const process = meshProcessOf(mesh.isolation, service);
+  const { failures = 0 } = mesh.processes.value.get(process) ?? {};
+  const problem = waits.get(`process/${process}`)?.message ?? (failures >= downAfterExits ? 'it exits repeatedly' : undefined);
+  return problem === undefined ? undefined : reasonOf('sidecar_down', { problem: `its sidecar does not run: ${problem}` });
 }
 
 /** A container of a stack gets calls at its mesh port also if it declares no port. */
@@ -241,6 +265,7 @@ export const agentConditions = [
   'limits_off',
   'disk_full',
   'disk_low',
+  'disk_read_only',
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
@@ -278,6 +303,9 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
       add('driver_off', reasonOf('driver_off', { driver }));
   }
   if (snapshot.engineDisk && isAlmostFull(snapshot.engineDisk)) add('disk_low', reasonOf('disk_low', { path: snapshot.engineDisk.path }));
+  for (const { path, problem } of snapshot.unusableDisks ?? [])
+    if (problem === 'full') add('disk_full', reasonOf('no_space', { path }));
+    else add('disk_read_only', reasonOf('disk_read_only', { path }));
   const lost = snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity);
   if (lost) add('identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next }));
   const here = new Set([identityKey, ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service))]);
@@ -314,8 +342,10 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
       add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
   }
-  const unfiltered = snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment)) && filterProblem(snapshot);
-  if (unfiltered) add(unfiltered.code, unfiltered);
+  const unfiltered = filterProblem(snapshot);
+  // Also on an empty node: otherwise it would get instances again.
+  if (unfiltered && isFilterBroken(snapshot)) add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
+  else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
   if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {

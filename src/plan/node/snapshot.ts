@@ -19,6 +19,12 @@ export type Observed<T> = { known: true; value: T } | { known: false; reason: st
  */
 export type TrustLevel = 'trusted' | 'frozen' | 'waiting';
 
+/** A disk to which the agent or an engine can't write. */
+export interface UnusableDisk {
+  path: string;
+  problem: 'full' | 'read_only';
+}
+
 /** The results of the probes of one unit so far. */
 export interface ProbeState {
   /** The probed unit. Another unit starts with a new state. */
@@ -318,6 +324,8 @@ export interface NodeSnapshot {
   untouched: ReadonlySet<string>;
   /** The units of each driver; undefined if it is disabled. */
   engines: Readonly<Partial<Record<DriverName, Observed<readonly Unit[]> | undefined>>>;
+  /** For engines that do not answer: the ids of the units that have a process on this machine, if the kernel shows that. */
+  alive?: Readonly<Partial<Record<DriverName, ReadonlySet<string>>>>;
   networks: Observed<readonly UnitNetwork[]>;
   /** DNS server and virtual addresses of services; absent while names do not work on this node. */
   names?: { dns: string; range: string };
@@ -336,6 +344,7 @@ export interface NodeSnapshot {
   unusedImage?: UnusedImage;
   /** The disk with Docker's images and volumes; absent if it is unknown. */
   engineDisk?: DiskSpace;
+  unusableDisks?: readonly UnusableDisk[];
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */
   begun: ReadonlySet<string>;

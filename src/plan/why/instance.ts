@@ -4,6 +4,8 @@ import type { Assignment, Event, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { crashBackoff } from '#plan/shared/backoff.ts';
 import { blockWaiting } from './placement.ts';
+import { driverOfRun } from '#model/drivers.ts';
+import { faultsOf } from '#plan/cluster/nodes/faults.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
@@ -109,7 +111,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
     return;
   }
   if (record.state === 'gone' || record.state === 'completed') return;
-  if (blockCrashed(why, record) || record.state === 'ready' || blockDisk(why, record)) return;
+  if (blockFault(why, record) || blockCrashed(why, record) || record.state === 'ready') return;
   if (record.reason !== undefined) {
     const explained = reasonIn(record, 'unhealthy');
     const crash = lastCrash(why, record);
@@ -148,20 +150,18 @@ export function absentAgentReason({ context: { nodes } }: Why, node: string): Ex
   return nodes.massLoss ? explain('mass_loss', { nodes: nodes.lostCount }) : explain('node_doubt', { node });
 }
 
-/** Steps for which the agent writes to its disk: keys, configurations, images. */
+/** These reasons only say that the instance waits for its node. */
 const preparing: ReadonlySet<string | undefined> = new Set([undefined, 'certificate_pending', 'network_pending', 'sidecar_pending']);
 
-/** Adds a full disk if the instance waits for files on it. Returns whether the disk is full. */
-function blockDisk(why: Why, record: ServiceInstance): boolean {
-  if (!preparing.has(record.reason_code)) return false;
-  const full = why.context.nodes.get(record.node_id).entry?.record.conditions?.find(({ type }) => type === 'disk_full');
-  if (full)
-    why.block(
-      record.instance_id,
-      { reason: full.type, message: `the disk of ${record.node_id} is full: ${full.message}`, since: full.since },
-      { about: aboutInstance(why, record) },
-    );
-  return full !== undefined;
+/** Adds a fault that closes the node of an instance that is not ready. Returns whether the instance's own reason adds nothing. */
+function blockFault(why: Why, record: ServiceInstance): boolean {
+  const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
+  const { run } = assignmentOf(why, service, id) ?? {};
+  const fault = run && faultsOf(why.context.nodes.get(node).entry?.record ?? {}, driverOfRun(run)).find(({ closes }) => closes);
+  if (!fault || state === 'ready' || code === fault.condition.type || code === 'engine_lost') return false;
+  const { details, message, since, type } = fault.condition;
+  why.block(id, { reason: type, details, message: `${node} ${fault.text}: ${message}`, since }, { about: aboutInstance(why, record) });
+  return preparing.has(code);
 }
 
 /** The latest event of a crash or failed start. */

@@ -967,7 +967,7 @@ test('if a full disk prevents a certificate, the answer names the disk, not the 
   cluster.put('node', { ...node, conditions: [full] });
   const { blocked } = ask(cluster, 'service', ['web']);
   const found = blocked.find(({ reason }) => reason === 'disk_full');
-  assert.match(found?.message ?? '', /^the disk of node-\d is full: \/data\/key\.pem/);
+  assert.match(found?.message ?? '', /^node-\d has a full disk: \/data\/key\.pem/);
   assert.match(found?.advice ?? '', /free disk space/);
   assert.doesNotMatch(JSON.stringify(blocked), /controller/);
 });

@@ -6,7 +6,7 @@ import type { Assignment, Run, Service, ServiceInstance } from '#model/generated
 import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { replace } from '#plan/cluster/context.ts';
-import { delaysStarts } from '#plan/cluster/nodes/node-health.ts';
+import { isUnfit } from '#plan/cluster/nodes/faults.ts';
 import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { type Placement, Placer } from '#plan/cluster/placement/placer.ts';
@@ -121,7 +121,7 @@ function place(
   if (!home || !('node' in home)) return placer.place(request);
   const placed = placer.place({ ...request, boundTo: home.node });
   if (!home.isOptional) return placed;
-  return placed.ok && !delaysStarts(placed.use.node) ? placed : placer.place(request);
+  return placed.ok && !isUnfit(placed.use.node) ? placed : placer.place(request);
 }
 
 // ---------------------------------------------------------------- spec

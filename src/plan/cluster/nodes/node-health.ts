@@ -7,6 +7,7 @@ import type { Entry } from '#model/entry.ts';
 import type { DriverName, Node } from '#model/generated.ts';
 import type { InvalidIndex } from '#plan/cluster/state/invalid-records.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { faultsOf } from './faults.ts';
 
 /**
  * alive: its agent holds its lease. new: no agent was ever seen. doubt: absent, but nothing is decided yet.
@@ -130,23 +131,6 @@ export function lostAtMs({ lostSinceMs }: NodeView, { nowMs, monotonicMs }: { no
   return lostSinceMs === undefined ? undefined : nowMs - (monotonicMs - lostSinceMs);
 }
 
-const delayingConditions: ReadonlySet<string> = new Set(['engine_unreachable', 'identity_lost', 'certificate_failed', 'sidecar_down']);
-
-/** Whether new instances on a node must wait for its engine, a certificate or the sidecar. */
-export function delaysStarts({ conditions = [] }: Pick<Node, 'conditions'>): boolean {
-  return conditions.some(({ type }) => delayingConditions.has(type));
-}
-
-/** Whether the engine of a driver does not answer on a node. */
-export function lacksEngine({ conditions = [] }: Pick<Node, 'conditions'>, driver: DriverName): boolean {
-  return silentEngines(conditions).includes(driver);
-}
-
-/** Drivers whose engines do not answer. */
-function silentEngines(conditions: NonNullable<Node['conditions']>): unknown[] {
-  return conditions.flatMap(({ type, details }) => (type === 'engine_unreachable' ? [details?.['driver']] : []));
-}
-
 /** Whether new instances may be placed on a node; if not, the filter `active` refuses it. Without a driver, all engines must answer. */
 export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
@@ -154,17 +138,15 @@ export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
 }
 
 const closing: ReadonlyMap<string, string> = new Map([
-  ['disk_full', 'has a full disk'],
   ['address_gone', 'lost its address'],
   ['address_refused', 'states an address that the controller refuses'],
 ]);
 
-/** Why a living node takes no new instances, but keeps its present ones. */
+/** Why a node takes no new instances, although its agent lives. */
 function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
   const { conditions = [], joined_from: caller } = entry?.record ?? {};
-  const silent = silentEngines(conditions);
-  if (driver === undefined ? silent.length > 0 : silent.includes(driver)) return 'has an engine that does not answer';
-  const closed = conditions.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
+  const fault = faultsOf({ conditions }, driver).find(({ closes }) => closes);
+  const closed = fault?.text ?? conditions.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
   return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
 }
 

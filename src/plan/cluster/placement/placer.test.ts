@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
-const since = '2026-01-01T00:00:00.000Z';
+const since = timestamp(new ModelCluster().nowMs);
 const deadEngine: Partial<Node> = {
   conditions: [
     { type: 'engine_unreachable', reason: 'engine_unreachable', details: { driver: 'docker' }, message: 'it does not answer', since },
@@ -60,9 +61,9 @@ test('a node with an unresponsive engine gets no new instances, and those that n
   pass(stuck, 5);
   assert.equal(placesOf(stuck), 'a,b,c');
   setNode(stuck, 'c', deadEngine);
-  pass(stuck, 40);
+  pass(stuck, 10);
   assert.equal(placesOf(stuck), 'a,b,c', 'its engine may return');
-  pass(stuck, 60);
+  pass(stuck, 20);
   assert.equal(stuck.status('web')?.ready, 3);
   assert.ok(!placesOf(stuck).includes('c'));
 });

@@ -11,7 +11,7 @@ import { machinePortsOf } from '#model/publish.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import type { Resources } from '#model/generated.ts';
 import { Heap } from '#plan/shared/heap.ts';
-import { delaysStarts } from '#plan/cluster/nodes/node-health.ts';
+import { isUnfit } from '#plan/cluster/nodes/faults.ts';
 import { filterNames, filters, type PlacementFilter, refusedBy } from './filters.ts';
 import { type Fleet, hashText, type NodeUse } from './node-usage.ts';
 import type { PlacementRequest } from './request.ts';
@@ -35,7 +35,7 @@ interface StayingInstances {
 
 interface Candidate {
   use: NodeUse;
-  delaysStarts: boolean;
+  isUnfit: boolean;
   staying: StayingInstances;
   /** Instances of the service on the node, including those that end. */
   instancesOnNode: number;
@@ -85,7 +85,7 @@ export class Placer {
       this.#stayingByNode.set(use.view.id, staying);
       const refusal = refusedBy('service', use, request, instancesOnNode);
       if (refusal) this.#excluded.set(use.view.id, refusal);
-      else this.#candidates.push({ use, delaysStarts: delaysStarts(use.node), staying, instancesOnNode });
+      else this.#candidates.push({ use, isUnfit: isUnfit(use.node), staying, instancesOnNode });
     }
     for (const node of slots?.values() ?? []) this.#count(this.#stayingByNode.get(node), 1);
   }
@@ -214,7 +214,7 @@ export class Placer {
 
   #compareSpread(a: Candidate, b: Candidate, request: PlacementRequest): number {
     return (
-      Number(a.delaysStarts) - Number(b.delaysStarts) ||
+      Number(a.isUnfit) - Number(b.isUnfit) ||
       portRisksOf(a.use, request) - portRisksOf(b.use, request) ||
       a.staying.group.count - b.staying.group.count ||
       a.staying.count - b.staying.count

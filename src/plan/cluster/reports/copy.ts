@@ -1,6 +1,8 @@
 // What a node may state about itself and its instances, and how that changes their records. Pure.
 // Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
+import { isUnfit } from '#plan/cluster/nodes/faults.ts';
 import { controllerConditions } from '#plan/cluster/nodes/node-status.ts';
 import { mergeConditions } from '#plan/shared/conditions.ts';
 import { sameJson } from '#model/json.ts';
@@ -23,7 +25,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
 }
 
 /** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
-export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean): Node {
+export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
   const { api_port, capacity, conditions = [], drivers, hostname, images, ingress_revision, machine_id, policy, trusted_cas } = report;
   const {
     api_port: _port,
@@ -36,9 +38,11 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...rest
   } = record;
   const isOwn = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
+  // The start of a fault decides when instances move, so it must not depend on the node's clock.
+  const dated = conditions.map((one) => (isUnfit({ conditions: [one] }) ? { ...one, since: timestamp(nowMs) } : one));
   const merged = mergeConditions(
     existing,
-    conditions.filter(({ type }) => isOwn(type)),
+    dated.filter(({ type }) => isOwn(type)),
     isOwn,
   );
   const next: Node = {

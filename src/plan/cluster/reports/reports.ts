@@ -55,7 +55,7 @@ function copyNode(
   { verdict, nowMs }: { verdict: AddressVerdict | undefined; nowMs: number },
 ): ClusterAction[] {
   const isTaken = (machineId: string): boolean => [...tables.nodes.values()].some((other) => other.record.machine_id === machineId);
-  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken), report), verdict, nowMs);
+  const after = withAddress(withVolumes(tables, withNodeReport(record, report, isTaken, nowMs), report), verdict, nowMs);
   const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
   if (next === record) return [];
   const copy = copied(key, next, modRevision);

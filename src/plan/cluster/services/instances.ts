@@ -8,7 +8,8 @@ import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { heldUntilMs } from '#plan/cluster/nodes/disconnect.ts';
-import { lacksEngine, type NodeView } from '#plan/cluster/nodes/node-health.ts';
+import { lacksEngine } from '#plan/cluster/nodes/faults.ts';
+import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
 import { isSlow } from '#plan/shared/observed-instance.ts';
 
 /** An instance with its assignment and its node, and what follows from them. */
@@ -25,7 +26,7 @@ export interface InstanceView {
   gone: boolean;
   /** Its node is failed, and its service no longer waits for the node. */
   failedWithNode: boolean;
-  /** Its drain ended long ago, but the engine of its node does not answer and can't confirm its end. */
+  /** It has ended, or its drain ended long ago, but the engine of its node does not answer and can't remove it. */
   stranded: boolean;
   /** Until when its service waits for its failed node (wall clock, ms). */
   heldUntilMs: number | undefined;
@@ -110,7 +111,7 @@ function viewInstance(
     unreported: restored && !failedWithNode && record.state === 'starting' && record.last_heartbeat === undefined,
     gone: record.state === 'gone',
     failedWithNode,
-    stranded: isStranded(context.snapshot, node.entry?.record, assignment?.record),
+    stranded: isStranded(context.snapshot, node.entry?.record, assignment?.record, record),
     heldUntilMs: heldUntil,
     ready,
     available: completed || (ready && readyForMs >= minReadyMs),
@@ -122,11 +123,16 @@ function viewInstance(
 /** Time that an agent may need after a drain, to stop and remove the app. */
 const strandedAfterMs = 60_000;
 
-/** Whether an instance is long past the end of its drain, on a node that lacks the engine to stop it. */
-export function isStranded({ nowMs }: { nowMs: number }, node: Node | undefined, assignment: Assignment | undefined): boolean {
+/** Whether a draining instance does not run or is long past the end of its drain, on a node that lacks the engine to remove it. */
+export function isStranded(
+  { nowMs }: { nowMs: number },
+  node: Node | undefined,
+  assignment: Assignment | undefined,
+  record: ServiceInstance,
+): boolean {
   const { drain_deadline: deadline, run } = assignment ?? {};
   if (deadline === undefined || !run || !node || !lacksEngine(node, driverOfRun(run))) return false;
-  return nowMs > (parseTimestamp(deadline) ?? nowMs) + strandedAfterMs;
+  return hasReason(record, 'engine_lost') || nowMs > (parseTimestamp(deadline) ?? nowMs) + strandedAfterMs;
 }
 
 /** Whether an instance accepts calls, according to the records. */

@@ -171,6 +171,11 @@ export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Re
   return failed ? reasonOf('internal_open', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
 }
 
+/** Whether an agent that should be able to load its rules can't. An agent without root never could. */
+export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
+  return packetFilter?.agentUid === 0 && (!packetFilter.view.known || waits.has(packetFilterKey));
+}
+
 /** What is open on this node, or does not work. */
 export function filterProblem({
   packetFilter,

@@ -8,7 +8,7 @@ import { endInstance, mayEnd } from '#plan/cluster/services/ending.ts';
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
 import { type ManagedService, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
-import { hasRoom, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForImage } from './start.ts';
+import { hasRoom, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
@@ -61,7 +61,7 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
   const { managed } = pass;
   const living = occupants.filter(({ state }) => state !== 'dead');
   // Serving instances stay until their successor may start.
-  if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForImage(pass, number))) return;
+  if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))) return;
   const stopsFirst = mustStopFirst(managed, living);
   const standIn = servingInstanceOf(living);
   for (const { cause, state, view } of living) {

@@ -4,9 +4,8 @@ import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
-import { parseTimestamp } from '#model/time.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
-import { delaysStarts, isInDoubt } from '#plan/cluster/nodes/node-health.ts';
+import { isInDoubt } from '#plan/cluster/nodes/node-health.ts';
 import { allows, lacksDriver, lacksImage, refusalBy } from '#plan/cluster/placement/filters.ts';
 import { whyApart } from '#plan/cluster/placement/joins.ts';
 import { portPairsOf } from '#plan/cluster/placement/ports.ts';
@@ -15,7 +14,8 @@ import type { BlockedSlot } from '#plan/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
 import { appAddressOf, specOf } from '#plan/cluster/services/assignments.ts';
 import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
-import { isBound, type ManagedService, requestFor } from './managed-service.ts';
+import { isBound, type ManagedService } from './managed-service.ts';
+import { evictionOf } from './eviction.ts';
 
 /**
  * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
@@ -119,8 +119,12 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
   const apart = whyApart(managed.context, subject, id);
   if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
-  if (isStuck(managed, view, node)) return leaves(managed, view, 'misplaced', `node ${id} can't start instances`);
-  return view.node.intent === 'draining' ? leaves(managed, view, 'misplaced', `node ${id} is draining`) : current;
+  if (view.node.intent === 'draining') return leaves(managed, view, 'misplaced', `node ${id} is draining`);
+  const eviction = evictionOf(managed, view, node);
+  if (!eviction) return current;
+  const { atMs, problem } = eviction;
+  if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view)) return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
+  return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
 }
 
 /** A policy applies at each start: a container or process stays until its agent refuses to start it again. */
@@ -152,22 +156,4 @@ function usesTakenPort({ snapshot }: PlanContext, view: InstanceView): boolean {
   const isAvoided = (port: number | undefined): boolean =>
     port !== undefined && !fixed.includes(port) && (avoided?.get(port) ?? 0) > snapshot.monotonicMs;
   return portPairsOf(view.record).some(({ app, mesh }) => isAvoided(app) || isAvoided(mesh));
-}
-
-/** A problem of a node may end by itself within this time. */
-const stuckAfterMs = 60_000;
-
-/** Whether an instance never started because of its node, while a healthy node has room for it, or runs its successor. */
-function isStuck(managed: ManagedService, view: InstanceView, node: Node): boolean {
-  const { context, decision, parts } = managed;
-  const { container_id: unit, registered_at: since = '', slot, state } = view.record;
-  if (state !== 'starting' || unit !== undefined || slot === undefined || !delaysStarts(node)) return false;
-  const { nowMs } = context.snapshot;
-  if (nowMs - (parseTimestamp(since) ?? nowMs) < stuckAfterMs || decision.unreadable !== undefined) return false;
-  const isHealthy = (id: string): boolean => !delaysStarts(context.nodes.get(id).entry?.record ?? {});
-  // Its successor may use the only free place.
-  if (parts.instances.some((other) => other !== view && other.record.slot === slot && !other.isEnding && isHealthy(other.node.id)))
-    return true;
-  const refusals = managed.placer().refusals(requestFor(managed, slot));
-  return [...refusals].some(([id, refusal]) => refusal === undefined && isHealthy(id));
 }

@@ -1,9 +1,11 @@
 // Starts the instances of a managed service, within the budget and on the most suitable nodes, and reports what they wait for.
+import { driverOfRun } from '#model/drivers.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { planAction, type PlanContext } from '#plan/cluster/context.ts';
-import { delaysStarts, isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import { faultsOf, isUnfit } from '#plan/cluster/nodes/faults.ts';
+import { isPlaceable, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
 import { lackText } from '#plan/cluster/placement/explain.ts';
 import { lacksImage } from '#plan/cluster/placement/filters.ts';
 import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
@@ -103,11 +105,14 @@ export function waitsForData(pass: Pass, slot: number): boolean {
   return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
 }
 
-/** Whether the node of a slot lacks the pushed image of its next instance, and no other node can take that; if so, records the reason. */
-export function waitsForImage(pass: Pass, slot: number): boolean {
+/** Whether the node of a slot has a fault or lacks the pushed image of its next instance, and no other node can take that; if so, records why. */
+export function waitsForNode(pass: Pass, slot: number): boolean {
   const { managed } = pass;
   const { run } = managed.decision.target.spec;
-  const isLacking = ({ node, record }: InstanceView): boolean => record.slot === slot && lacksImage(node.entry?.record ?? {}, run);
+  const isLacking = ({ mayServe, node: { entry }, record }: InstanceView): boolean => {
+    const node = entry?.record ?? {};
+    return record.slot === slot && (lacksImage(node, run) || (mayServe && faultsOf(node, driverOfRun(run)).some(({ closes }) => closes)));
+  };
   if (!managed.parts.instances.some(isLacking)) return false;
   const tie = tieOf(homeFor(managed, slot), undefined);
   return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
@@ -200,7 +205,7 @@ function tieOf(home: Home | undefined, pinned: InstanceView | undefined): Tie | 
 }
 
 function placeNear(managed: ManagedService, slot: number, node: string): NodeUse | undefined {
-  if (delaysStarts(managed.context.nodes.get(node).entry?.record ?? {})) return undefined;
+  if (isUnfit(managed.context.nodes.get(node).entry?.record ?? {})) return undefined;
   const placed = managed.placer().place(requestFor(managed, slot, { boundTo: node }));
   return placed.ok ? placed.use : undefined;
 }

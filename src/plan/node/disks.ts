@@ -1,0 +1,16 @@
+// Decides when a disk counts as full. Pure.
+
+/** A disk seldom has exactly 0 bytes left: the write that filled it fails, and its file is removed. */
+const leastFreeBytes = 64 * 1024 * 1024;
+
+/** As the kernel reports a file system. Without the space that only root can use. */
+export function isFull({
+  bavail,
+  blocks,
+  bsize,
+  ffree,
+  files,
+}: Record<'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files', number>): boolean {
+  // Some file systems count no inodes.
+  return bavail < Math.min(blocks / 100, leastFreeBytes / bsize) || (files > 0 && ffree === 0);
+}

@@ -146,6 +146,7 @@ function otherHandlers({
       await localCalls.collect();
       await filter.write(rules, range);
     },
+    restore_docker_chains: () => filter.restoreDockerChains(),
     allow_local_calls: () => filter.allowLocalCalls(),
     remove_packet_filter: ({ range }) => filter.remove(range),
     write_hosts: ({ content }) => filter.writeHosts(content),

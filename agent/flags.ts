@@ -14,6 +14,7 @@ export interface Flags {
   config: string;
   logLevel?: LogLevel;
   logFormat?: LogFormat;
+  tryNetwork?: boolean;
   /** Absent if the machine does not join. */
   join?: JoinOptions & { start: boolean };
   /** Only for `clean`. */
@@ -48,6 +49,7 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)
     .requiredOption('--config <file>', 'configuration file: node-agent.toml')
+    .addOption(new Option('--try-network', 'run the trial of photoncloud-ctl doctor, and print its result').hideHelp())
     .allowExcessArguments(false)
     .addHelpText('after', '\nTo join a cluster first: photoncloud-agent join --help');
   return parseCommandLine(agent, args, next) ? agent.opts<Flags>() : undefined;

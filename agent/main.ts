@@ -17,6 +17,7 @@ import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import { createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
+import { known } from '#ops/doctor/known.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
 import { clean } from './clean.ts';
@@ -24,7 +25,7 @@ import { type AgentConfig, defaultConfigFile, pathsOf, readAgentConfig } from '.
 import { KnownControllers } from './identity/controller-addresses.ts';
 import type { Driver } from './drivers/driver.ts';
 import { type Engines, enginesOf, storeOf } from './drivers/engines.ts';
-import { openDrivers } from './drivers/index.ts';
+import { openDrivers, tryNetwork } from './drivers/index.ts';
 import { agentLog, NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
 import { machineAddresses, machineFacts, outwardAddress } from './join/machine-info.ts';
@@ -226,6 +227,7 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   });
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
   if (config && flags.clean) await clean(config, flags.clean);
+  else if (config && flags.tryNetwork) say(JSON.stringify(await known(() => tryNetwork(config, signal))));
   else if (config && (await awaitDataDir(config, signal))) await serve(config, flags, stopped, takeTime);
   return exitCodes.done;
 }

@@ -108,6 +108,16 @@ const steps: Record<NodeActionKind, Step> = {
       assert.equal(bed.host.packetFilter.forwarding, 'open');
     },
   },
+  restore_docker_chains: {
+    provoke: async (bed) => {
+      bed.host.packetFilter.isDockerFlushed = true;
+      await bed.assign('web-0');
+    },
+    after: async (bed) => {
+      await up(bed);
+      assert.equal(bed.host.packetFilter.isDockerFlushed, false);
+    },
+  },
   write_hosts: {
     config: { mesh: { ...configOf('x').mesh, hosts_file: true } },
     provoke: (bed) => bed.put(keyOf(cluster, 'service-address', '10.211.0.9'), { address: '10.211.0.9', service: 'db' }),

@@ -15,3 +15,5 @@ const list: Readonly<Record<DriverName, OpenDriver>> = {
 export function openDrivers(context: DriverContext): Driver[] {
   return Object.values(list).flatMap((open) => open(context) ?? []);
 }
+
+export { tryNetwork } from './docker/trial.ts';

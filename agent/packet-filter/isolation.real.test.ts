@@ -424,7 +424,7 @@ test('a DNS query from a port that another user had before reaches the socket of
 });
 
 test('with IPv6, a container calls hosts outside, and is isolated as with IPv4', async () => {
-  assert.equal(await peers.web.dial('fd02::12', 80), `fd02::12 < ${web.container6}`);
+  assert.equal(await peers.web.dial('fd02::12', 80), 'fd02::12 < fd02::11');
   assert.equal(await peers.root.dial(web.container6, 80), `${web.container6} < ${web.ipv6.gateway}`);
   assert.equal(await peers.web.dial(web.ipv6.gateway, ports.ofMachine), `${web.ipv6.gateway} < ${web.container6}`);
   for (const [host, port] of [[db.container6, 80] as const, [db.ipv6.gateway, ports.ofMachine] as const]) {

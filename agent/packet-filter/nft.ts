@@ -1,6 +1,6 @@
 // The agent's table in the packet filter, and the route that makes virtual addresses local.
 // Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
-// chain. A network of this machine is never taken over as virtual addresses.
+// chain, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { addressOfNumber } from '#model/address.ts';
@@ -19,7 +19,15 @@ import {
   removeTable,
   watchTable,
 } from '#platform/system/packet-filter.ts';
-import { addDockerRule, listLocalConnections, readForwarding, removeDockerRule, resetConnections } from '#platform/system/local-calls.ts';
+import {
+  addDockerRule,
+  canForward,
+  listLocalConnections,
+  readDockerChain,
+  removeDockerRule,
+  resetConnections,
+  restoreDockerChains,
+} from '#platform/system/local-calls.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { listenProblem } from '#platform/net/listen.ts';
@@ -37,7 +45,9 @@ class NftTable implements PacketFilter {
   readonly #table: string;
   readonly #cgroups: FilterCgroups;
   #written: FilterView['written'];
-  #forwarding: FilterView['forwarding'];
+  /** Docker's chain for the rules of others, when it last existed. */
+  #dockerChain: FilterView['forwarding'];
+  #isHalfRestored = false;
   /** The table as the last write has left it. No write waits for it, because containers start after the write. */
   #listing: Promise<string | undefined> | undefined;
 
@@ -49,7 +59,8 @@ class NftTable implements PacketFilter {
   async view(range: string): Promise<FilterView> {
     const own = await this.#listing;
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
-    this.#forwarding = await readForwarding(this.#forwarding);
+    const chain = await readDockerChain(this.#dockerChain);
+    this.#dockerChain = chain ?? this.#dockerChain;
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
     const clientPorts = await diskFiles.read('/proc/sys/net/ipv4/ip_local_port_range');
@@ -58,7 +69,8 @@ class NftTable implements PacketFilter {
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
-      ...(this.#forwarding && { forwarding: this.#forwarding }),
+      ...(chain && (await canForward()) && { forwarding: chain }),
+      ...((chain !== this.#dockerChain || this.#isHalfRestored) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
       ...(clientPorts !== undefined && { firstClientPort: Number.parseInt(clientPorts) }),
     };
@@ -80,6 +92,12 @@ class NftTable implements PacketFilter {
     await removeTable(this.#table);
     await removeLocalRange(range, this.#table);
     if (!(await hasOtherTables(this.#table))) await removeDockerRule();
+  }
+
+  async restoreDockerChains(): Promise<void> {
+    this.#isHalfRestored = true;
+    await restoreDockerChains();
+    this.#isHalfRestored = false;
   }
 
   readonly allowLocalCalls = addDockerRule;

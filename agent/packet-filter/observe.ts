@@ -127,7 +127,17 @@ export class FilterObserver implements Part {
   }
 
   allowLocalCalls(): Promise<void> {
-    return this.#change((filter) => filter.allowLocalCalls(), { forwarding: 'open' });
+    return this.#changeDocker((filter) => filter.allowLocalCalls(), { forwarding: 'open' });
+  }
+
+  restoreDockerChains(): Promise<void> {
+    return this.#changeDocker((filter) => filter.restoreDockerChains(), { isDockerFlushed: false });
+  }
+
+  /** Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this change. */
+  async #changeDocker(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
+    await this.#change(change, after);
+    this.#changes++;
   }
 
   remove(range: string): Promise<void> {

@@ -8,7 +8,7 @@ import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/
 import { dockerCgroup, mayStillPull, pullRules, pullTableOf } from '#plan/node/packet-filter/pulls.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
-import { applyRules, listTable, removeTable } from '#platform/system/packet-filter.ts';
+import { applyRules, listTable, removeTable, watchTable } from '#platform/system/packet-filter.ts';
 import { cgroupPathOf } from './cgroups.ts';
 
 const lookEveryMs = 2000;
@@ -31,6 +31,8 @@ export class PullGuard {
   #looksLeft = 0;
   #isLooking = false;
   #isSupported = false;
+  /** While the rules are needed. */
+  #watch: { cancel(): void } | undefined;
 
   /** `table`: the agent's main table. */
   constructor(table: string, clock: Clock, log: Log) {
@@ -81,9 +83,19 @@ export class PullGuard {
   async #write(): Promise<void> {
     const cgroup = cgroupPathOf(dockerCgroup);
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
+    if (isNeeded) this.#watch ??= watchTable(this.#clock, this.#table, () => void this.#restore());
+    else {
+      this.#watch?.cancel();
+      this.#watch = undefined;
+    }
     await (isNeeded
       ? applyRules(pullRules(this.#table, cgroup, [...this.#helpers, ...[...this.#pulls].flat()]))
       : removeTable(this.#table));
+  }
+
+  /** The guard's own writes are reported as removals too. */
+  async #restore(): Promise<void> {
+    if ((await listTable(this.#table).catch(() => undefined)) === undefined) await this.#update();
   }
 
   async #update(): Promise<void> {

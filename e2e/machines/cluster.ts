@@ -101,7 +101,7 @@ export async function installCluster({ name, machines: setups = [{}], storeFlags
       await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
     await first.must(`photoncloud-ctl install --cluster prod ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
-    await setTimings(admin.ctl, { lease_s: longLeaseS });
+    await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
     if (own.agent) await configureAgent(first, own.agent);
     await onAll(others, async (setup, at) => setup.joins === false || joinNode(machine(at + 2), setup, admin));

@@ -1,6 +1,6 @@
 // Answers the DNS queries of this machine's containers: names of services by itself, others through the machine's resolvers.
 // Guarantees: no message ends the process or makes it use more than a small, fixed amount of memory; a caller beyond its budget gets no
-// answers, and the others do; queries from outside of the machine are ignored.
+// answers, and the others do; queries from outside of the machine do not get here.
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';

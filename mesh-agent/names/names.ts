@@ -24,6 +24,7 @@ import { type Client, DnsServer } from './dns-server.ts';
 import { HostResolvers } from './host-resolvers.ts';
 import { RefusalLog } from './refusal-log.ts';
 import { UdpFlows } from './udp-flows.ts';
+import { answerTrial } from './zone.ts';
 
 export interface NamesConfig {
   port: number;
@@ -203,7 +204,7 @@ export class Names {
     const open = new Set<Promise<void>>();
     const onMessage = (packet: Buffer, from: { address: string; port: number }): Promise<void> | undefined => {
       const client = this.#clientAt(from.address);
-      if (!client) this.#noteRefusal(from.address, '', this.#unknownCaller(from.address));
+      if (!client) this.#answerStranger(socket, packet, from);
       if (!client || !this.#dns.admits(client)) return undefined;
       const answered = this.#answer(socket, { packet, client, from }).finally(() => open.delete(answered));
       open.add(answered);
@@ -246,6 +247,12 @@ export class Names {
     const answer = await this.#dns.answer(packet, client, false);
     // A client that does not read its answers must not fill the memory.
     if (answer && socket.getSendQueueSize() < maxSendBytes) socket.send(answer, from.port, from.address, () => undefined);
+  }
+
+  #answerStranger(socket: DatagramSocket, packet: Buffer, { address, port }: Asked['from']): void {
+    const answer = answerTrial(packet, this.#dnsAddress);
+    if (!answer) this.#noteRefusal(address, '', this.#unknownCaller(address));
+    else if (port !== 0 && socket.getSendQueueSize() < maxSendBytes) socket.send(answer, port, address, () => undefined);
   }
 
   /** The sender of a DNS query. The machine's own processes may ask too. */

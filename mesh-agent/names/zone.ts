@@ -1,8 +1,9 @@
 // Decides what a name means: a service of this cluster, nothing, or a name for the resolvers of the machine.
 import type { Answer } from 'dns-packet';
+import { trialHost } from '#model/trial.ts';
 import { serviceOfHost } from '#mesh-agent/outbound/destination.ts';
 import { type AddressTable, noStack, type StackNames } from './address-table.ts';
-import { answerTo, type Query, rcodes } from './dns-message.ts';
+import { answerTo, parseQuery, type Query, rcodes } from './dns-message.ts';
 
 /** Programs ask again after this time, so that a moved name is found soon. */
 const ttlS = 5;
@@ -35,6 +36,12 @@ export function answerLocally(query: Query, table: Known, own: StackNames | unde
   if (address !== undefined) return { result: 'service', answer: found(query, address) };
   if (service !== undefined && !(own && table.isKnown)) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   return isMesh ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) } : undefined;
+}
+
+/** The answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet. */
+export function answerTrial(packet: Buffer, dnsAddress: string): Buffer | undefined {
+  const query = parseQuery(packet);
+  return typeof query === 'object' && query.name === trialHost ? found(query, dnsAddress) : undefined;
 }
 
 function found(query: Query, address: string): Buffer {

@@ -126,11 +126,11 @@ test('on a healthy machine without a running agent doctor only warns, and writes
   assert.equal(code, 0, context.printed.out);
   // `waiting_connections` depends on a setting of the machine that runs the test.
   const found = troubles(findings).filter((one) => one !== 'waiting_connections warn');
-  assert.deepEqual(found, ['assignment warn', 'store_access warn', 'isolation warn', 'kill_mode warn']);
+  assert.deepEqual(found, ['assignment warn', 'store_access warn', 'kill_mode warn', 'packet_filter warn', 'containers warn']);
   assert.equal(context.memory.revision, revision);
   assert.deepEqual(
     (await ask('machine')).findings.map(({ check }) => check),
-    ['data_dir', 'waiting_connections', 'isolation', 'live_restore', 'limits', 'loopback_ports', 'runc', 'kill_mode', 'names'],
+    ['data_dir', 'waiting_connections', 'live_restore', 'limits', 'loopback_ports', 'runc', 'kill_mode', 'packet_filter', 'containers'],
   );
 });
 

@@ -332,6 +332,8 @@ export interface PacketFilter {
    * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't report that, only `view` shows it.
    */
   subscribe(onRemoval: () => void): { cancel(): void };
+  /** Creates the empty chains that Docker needs for new networks and ports. */
+  restoreDockerChains(): Promise<void>;
   /** Lets Docker's rules pass the calls that the table forwards between bridges. */
   allowLocalCalls(): Promise<void>;
   /** These calls while they are open, also those of other agents on the machine. */

@@ -11,6 +11,7 @@ export class SimulatedPacketFilter {
   conflict: string | undefined;
   /** Undefined: Docker has no chain for the rules of others. */
   forwarding: 'closed' | 'open' | undefined;
+  isDockerFlushed = false;
   /** Text of each table, by name. */
   readonly tables = new Map<string, string>();
   readonly local = new Set<string>();
@@ -51,6 +52,7 @@ export class SimulatedPacketFilter {
             ...(written && { written }),
             isLocal: this.local.has(range),
             ...(this.forwarding && { forwarding: this.forwarding }),
+            ...(this.isDockerFlushed && { isDockerFlushed: true }),
             ...(this.conflict !== undefined && { conflict: this.conflict }),
           };
         }),
@@ -71,6 +73,7 @@ export class SimulatedPacketFilter {
         this.#subscribers.add(subscriber);
         return { cancel: () => void this.#subscribers.delete(subscriber) };
       },
+      restoreDockerChains: () => pass('restoreDockerChains', () => void (this.isDockerFlushed = false)),
       allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
       localConnections: () => Promise.resolve([]),
       notedCalls: () => Promise.resolve([]),

@@ -196,6 +196,8 @@ test('a redirect that comes after the agent was killed reaches no loopback port,
   const { first } = cluster;
   await deployer.apply([appOf('late', `${hostile}/late-0/app:1`)]);
   await waitFor("Docker's request", () => held.length > 0);
+  await first.must('systemctl restart nftables');
+  await waitFor('the rules after a flush', hasRules);
   await first.must('systemctl kill --kill-who=main --signal=KILL photoncloud-agent; systemctl stop photoncloud-agent');
   assert.equal((await deployer.ctl(['delete', 'service', 'late'])).code, 0);
   await first.must('systemctl start photoncloud-agent');

@@ -92,8 +92,10 @@ test('a second dev in the same directory is refused; after a kill, the next dev 
     [],
   );
   const asked = ['--config', join(dir, 'config.toml'), 'doctor', 'machine', '--agent-config', 'dev/node-agent.toml'];
+  // Without the machine's DNS servers, doctor calls no other machine.
+  const alone = 'for file in /etc/resolv.conf /run/systemd/resolve/resolv.conf; do mount --bind /dev/null $file; done; exec "$@"';
   assert.doesNotMatch(
-    (await run(node, [ctl, ...asked], { cwd: scratch.dir })).stdout,
+    (await run('unshare', ['--mount', 'sh', '-c', alone, '-', node, ctl, ...asked], { cwd: scratch.dir })).stdout,
     /no running agent uses/,
     'the path is relative to the current directory',
   );

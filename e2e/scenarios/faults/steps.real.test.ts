@@ -82,6 +82,7 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   write_packet_filter: 'simulated',
   remove_packet_filter: 'simulated',
   allow_local_calls: 'simulated',
+  restore_docker_chains: 'simulated',
   write_hosts: 'simulated',
   write_resolv_conf: 'simulated',
   // Needs a Caddy that the agent has not started.

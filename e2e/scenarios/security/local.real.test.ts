@@ -152,8 +152,10 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  // The tests' etcd has no access control, and their Docker and runc may be old versions.
-  const troubles = findings.filter(({ check, result }) => result !== 'pass' && !['store_access', 'loopback_ports', 'runc'].includes(check));
+  // The tests' etcd has no access control, and their Docker and runc may be old versions. e2e/machines tests real containers.
+  const troubles = findings.filter(
+    ({ check, result }) => result !== 'pass' && !['store_access', 'loopback_ports', 'runc', 'containers'].includes(check),
+  );
   assert.deepEqual(troubles, []);
   const checks = new Set(findings.map(({ check }) => check));
   for (const check of ['key_files', 'certificate', 'certificate_record', 'ca_signing', 'expiry', 'revoked', 'clock', 'live_restore'])
@@ -257,7 +259,7 @@ test('doctor and the node report no problem', async () => {
     '--agent-config',
     `${cluster.dir}/${agent.nodeId}.toml`,
   ]);
-  assert.equal(findings.find(({ check }) => check === 'isolation')?.result, 'pass');
+  assert.equal(findings.find(({ check }) => check === 'packet_filter')?.result, 'pass');
   const nodes = await cluster.ctlJson<{ conditions?: { type: string }[] }[]>(['get', 'node']);
   const types = nodes.flatMap(({ conditions = [] }) => conditions.map(({ type }) => type));
   assert.ok(!types.includes('isolation_off') && !types.includes('names_off'), types.join());

@@ -6,7 +6,7 @@ import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#mod
 import { withServices } from '#plan/shared/local-connections.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { listLocalConnections, readForwarding } from '#platform/system/local-calls.ts';
+import { canForward, listLocalConnections } from '#platform/system/local-calls.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
@@ -105,7 +105,7 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
   try {
     const networks = JSON.parse((await diskFiles.read(pathsOf(dataDir).networks)) ?? '[]') as UnitNetwork[];
     // Otherwise the agent forwards no calls, and the kernel may be unable to list any.
-    if (networks.length === 0 || (await readForwarding(undefined)) === undefined) return [];
+    if (networks.length === 0 || !(await canForward())) return [];
     return withServices(networks, await listLocalConnections()).flatMap(({ connection: one, source, target }): LocalView[] => {
       const call = { source, target, transport: `local ${one.protocol}` };
       if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];

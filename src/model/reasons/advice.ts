@@ -289,6 +289,15 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   runc_old: 'update runc on the node to 1.2.8, 1.3.3, 1.4.0 or a later release of these series',
   ports_exposed: 'update Docker to 28 or later, or close the ports: iptables -t raw -I PREROUTING ! -i lo -d 127.0.0.0/8 -j DROP',
   kill_mode: (_, { unit }) => `set KillMode=process: systemctl edit ${unit}`,
+  no_network: "if Docker's rules were flushed, restart dockerd: with live-restore, containers keep running",
+  bridge_unknown: 'use Docker, as root',
+  app_exposed: 'check that the agent runs as root, and that no other program removes its table from the packet filter',
+  app_unreachable: (_, { pool }) => `let the firewall pass connections to containers. With ufw: ufw allow out to ${pool}`,
+  dns_blocked: (_, { pool }) =>
+    `let the firewall accept packets from containers. With ufw: ufw allow from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
+  calls_blocked: (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow from ${pool}`,
+  no_way_out: (_, { pool }) =>
+    `let the firewall forward and masquerade packets from ${pool}, and check that net.ipv4.ip_forward is 1 and that the agent runs`,
   share_crowded: ({ node }) =>
     `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',

@@ -79,6 +79,17 @@ export const diagnosisReasons = {
     { unit: 'text', mode: 'text' },
     ({ unit, mode }) => `${unit} has KillMode=${mode}: a restart of the agent stops every process that it started`,
   ),
+  // Real packets of containers. `pool`: the network of all containers.
+  no_network: row({ problem: 'text' }, ({ problem }) => `no new service can start here: ${problem}`),
+  bridge_unknown: row({}, () => "the agent does not find the engine's bridges, as with Podman or a rootless Docker"),
+  app_exposed: row({ callers: 'texts' }, ({ callers }) => `${callers.join(' and ')} reached a container past its sidecar`),
+  app_unreachable: row({ pool: 'text' }, () => 'this machine did not reach the port of a container'),
+  dns_blocked: row({ pool: 'text' }, () => "a container got no answer from the sidecar's DNS server"),
+  calls_blocked: row({ pool: 'text' }, () => 'a container resolved a name, but did not reach the sidecar at its address'),
+  no_way_out: row(
+    { hosts: 'texts', pool: 'text' },
+    ({ hosts }) => `a container did not reach ${listed(hosts)}, although this machine does`,
+  ),
   // The store.
   share_crowded: row(
     { node: 'text', part: 'text', bytes: 'number', limit: 'number' },

@@ -113,6 +113,11 @@ export const eventReasons = {
   }),
   // Conditions of several reasons: the sentence is that of the reason.
   certificate_failed: row({ problem: 'text' }, ({ problem }) => problem),
+  docker_flushed: row(
+    {},
+    () =>
+      "another program removed Docker's rules from the packet filter; the agent restored what its containers need, others need a restart of dockerd",
+  ),
   sidecar_down: row({ problem: 'text' }, ({ problem }) => problem),
   invalid_assignment: row({ problem: 'text' }, ({ problem }) => problem),
   invalid_ingress: row({ problem: 'text' }, ({ problem }) => problem),

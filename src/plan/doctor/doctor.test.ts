@@ -8,6 +8,14 @@ import { diagnose, topics } from './doctor.ts';
 import type { AgentFacts, DirectoryFacts, DoctorFacts, FileFacts, HolderFacts, OwnCertificate } from './facts.ts';
 import type { Finding, Known } from './finding.ts';
 
+const packets = {
+  hasBridge: true,
+  pool: '10.210.0.0/16',
+  app: { byRoot: true, byUser: false, byService: false },
+  names: { resolves: true, calls: true },
+  outside: { hosts: ['10.0.0.1:2379'], isReached: true },
+};
+
 const nowMs = Date.UTC(2026, 11, 1);
 const dayMs = 86_400_000;
 const fingerprint = (digit: string): string => digit.repeat(64);
@@ -76,6 +84,7 @@ function well(): Facts {
           migrates: { value: true },
           dockerd: { value: { version: '28.1.0', runc: '1.3.3', liveRestore: true, missingLimits: [] } },
           isolation: { value: 'on' },
+          trial: { value: packets },
           unit: { value: { name: 'photoncloud-agent.service', killMode: 'process' } },
         },
       },
@@ -170,18 +179,20 @@ describe('doctor', () => {
       'store_people',
       'data_dir',
       'waiting_connections',
-      'isolation',
       'live_restore',
       'limits',
       'loopback_ports',
       'runc',
       'kill_mode',
+      'packet_filter',
+      'isolation',
       'names',
+      'way_out',
     ]);
     assert.ok(findings.every((finding) => !('do' in finding)));
     assert.deepEqual(
       diagnose(well(), ['machine']).map(({ check }) => check),
-      checks.slice(-9),
+      checks.slice(-11),
     );
   });
 
@@ -356,6 +367,21 @@ describe('doctor', () => {
         },
         ['names', 'warn', /containers of web can't call services by name/, /rollout restart SERVICE/],
       ],
+      [
+        'an engine whose bridges the agent does not find',
+        machine({ trial: { value: { ...packets, hasBridge: false, app: { byRoot: true, byUser: true, byService: true } } } }),
+        ['isolation', 'fail', /another user of this machine and a container of another service reached .*Podman/, /use Docker/],
+      ],
+      [
+        'a container that not even root reaches',
+        machine({ trial: { value: { ...packets, app: { ...packets.app, byRoot: false } } } }),
+        ['isolation', 'fail', /did not reach the port/, /ufw allow out to 10\.210/],
+      ],
+      [
+        'a firewall that accepts only DNS from containers',
+        machine({ trial: { value: { ...packets, names: { resolves: true, calls: false } } } }),
+        ['names', 'fail', /did not reach the sidecar/, /ufw allow from 10\.210/],
+      ],
       ['data_dir in memory', machine({ volatile: { value: true } }), ['data_dir', 'warn', /data_dir is in memory/, /on a disk/]],
       [
         'a kernel that resets waiting connections',
@@ -388,14 +414,18 @@ describe('doctor', () => {
       [
         'rules that another program removed',
         machine({ isolation: { value: 'missing' } }),
-        ['isolation', 'warn', /other users.*not in the packet filter/, /nftables/],
+        ['packet_filter', 'warn', /other users.*not in the packet filter/, /nftables/],
       ],
       [
         'the runc of Debian 12',
         machine({ dockerd: { value: { version: '28.0', runc: '1.1.5+ds1', liveRestore: true, missingLimits: [] } } }),
         ['runc', 'warn', /runc 1\.1\.5\+ds1 .*CVE-2025-31133/, /update runc/],
       ],
-      ['rules that are off', machine({ isolation: { value: 'off' } }), ['isolation', 'warn', /mesh\.packet_filter is false/, /nftables/]],
+      [
+        'rules that are off',
+        machine({ isolation: { value: 'off' } }),
+        ['packet_filter', 'warn', /mesh\.packet_filter is false/, /nftables/],
+      ],
       ['no dockerd, and no systemd', machine({ dockerd: { value: undefined }, unit: { value: undefined } })],
       [
         'a systemd unit that stops the apps with the agent',

@@ -8,7 +8,8 @@ import { checkSecrets } from './key-files.ts';
 import { checkFindings, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
-import { checkMachine, checkNames } from './machine.ts';
+import { checkMachine } from './machine.ts';
+import { checkNetwork } from './network.ts';
 import { checkStore } from './store.ts';
 
 export const topics = ['cert', 'store', 'machine'] as const;
@@ -63,5 +64,5 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
 function checkHost({ agent, store }: DoctorFacts): Finding[] {
   if (!isKnown(agent)) return [];
   const { machine, nodeId } = agent.value;
-  return [...checkMachine(machine), ...checkNames(store.nodes, nodeId)];
+  return [...checkMachine(machine), ...checkNetwork(machine, store.nodes, nodeId)];
 }

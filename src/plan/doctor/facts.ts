@@ -128,6 +128,23 @@ export interface DockerdFacts {
   missingLimits: string[];
 }
 
+/** What real packets to and from containers have shown. */
+export interface Packets {
+  /** Whether the agent finds the bridges of the engine's networks. */
+  hasBridge: boolean;
+  /** CIDR of all containers. */
+  pool: string;
+  /** Which callers have reached an app's port directly. */
+  app: { byRoot: boolean; byUser: boolean; byService: boolean };
+  /** Absent if no sidecar runs, because no service needs one. */
+  names?: { resolves: boolean; calls: boolean };
+  /** `hosts`: other machines that this machine itself reaches. */
+  outside: { hosts: readonly string[]; isReached: boolean };
+}
+
+/** `refusal`: why the engine created no network for the containers. */
+export type Trial = Packets | { refusal: string };
+
 /** The settings of this machine's kernel, Docker and systemd. */
 export interface MachineFacts {
   /** Whether data_dir is in memory. */
@@ -140,6 +157,8 @@ export interface MachineFacts {
   dockerd: Known<DockerdFacts | undefined>;
   /** Whether the agent's rules are in the packet filter; `off`: by its configuration. Undefined if it runs no sidecars. */
   isolation: Known<'on' | 'missing' | 'off' | undefined>;
+  /** Absent if the agent runs no containers behind its packet filter. */
+  trial?: Known<Trial>;
   /** The agent's systemd unit; undefined if systemd does not run the agent. */
   unit: Known<{ name: string; killMode: string } | undefined>;
 }

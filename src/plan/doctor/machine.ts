@@ -1,12 +1,10 @@
 // Checks settings of this machine that would stop its workloads, or expose them.
-import type { Node } from '#model/generated.ts';
 import { reasonOf } from '#model/reasons.ts';
-import { adviceOn } from '#model/reasons/advice.ts';
 import { isRuncFixed } from '#plan/shared/runc.ts';
 import type { MachineFacts } from './facts.ts';
-import { checkFindings, type Finding, isKnown, type Known, type Trouble, troublesOf, warn } from './finding.ts';
+import { checkFindings, type Finding, isKnown, troublesOf, warn } from './finding.ts';
 
-/** Checks the data directory, the kernel, isolation, Docker's settings and the agent's unit. */
+/** Checks the data directory, the kernel, Docker's settings and the agent's unit. */
 export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
   const kept = troublesOf(volatile, (value) => [value ? warn(reasonOf('data_in_memory')) : undefined]);
   const handedOn = troublesOf(migrates, (value) => [value === false ? warn(reasonOf('connections_reset')) : undefined]);
@@ -18,29 +16,9 @@ export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: M
       isKnown(migrates) && migrates.value === undefined ? 0 : 1,
       'a change of routes resets no connection',
     ),
-    ...checkIsolation(isolation),
     ...checkDockerd(dockerd, isKnown(isolation) && isolation.value === 'on'),
     ...checkUnit(unit),
   ];
-}
-
-/** As the agent of this machine reports it. */
-export function checkNames(nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
-  const troubles = troublesOf(nodes, (records) =>
-    (records.find(({ node_id: id }) => id === nodeId)?.conditions ?? []).flatMap(({ message, type }): Trouble[] =>
-      type === 'names_off' || type === 'names_missing' ? [{ result: 'warn', message, advice: adviceOn(type) }] : [],
-    ),
-  );
-  return checkFindings('names', troubles, 1, 'containers can call services by name');
-}
-
-function checkIsolation(isolation: MachineFacts['isolation']): Finding[] {
-  const problems = { missing: 'its rules are not in the packet filter', off: 'mesh.packet_filter is false' };
-  const troubles = troublesOf(isolation, (state) => [
-    state === undefined || state === 'on' ? undefined : warn(reasonOf('isolation_off', { problem: problems[state] })),
-  ]);
-  const count = isKnown(isolation) && isolation.value === undefined ? 0 : 1;
-  return checkFindings('isolation', troubles, count, 'other users and the network reach apps only through the sidecar');
 }
 
 /** `isIsolated`: the agent's rules close the ports of its containers, whatever Docker's version. */

@@ -44,6 +44,7 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   },
   write_packet_filter: { done: inPlace, failed: { none: 'it is a condition of the node' } },
   remove_packet_filter: { done: inPlace, failed: 'node' },
+  restore_docker_chains: { done: () => explain('docker_flushed'), failed: 'node' },
   allow_local_calls: { done: inPlace, failed: 'node' },
   write_hosts: { done: inPlace, failed: 'node' },
   write_resolv_conf: { done: inPlace, failed: 'node' },

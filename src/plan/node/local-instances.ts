@@ -4,6 +4,7 @@ import { dependenciesOf } from '#model/defaults.ts';
 import { driverNames, driverOf } from '#model/drivers.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { isOnTrial } from '#model/trial.ts';
 import { grantMissing, runGap, workloadOfAssignment } from '#plan/access/grants.ts';
 import { assignmentRefusal } from '#plan/access/node-policy.ts';
 import type { Unit } from '#plan/shared/unit.ts';
@@ -151,7 +152,7 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
     const engine = snapshot.engines[driver];
     for (const unit of engine?.known ? engine.value : []) {
       const name = `${unit.labels.service}/${unit.labels.instance}`;
-      if (snapshot.broken.has(name)) continue;
+      if (snapshot.broken.has(name) || isOnTrial(unit.labels.service, snapshot.nowMs)) continue;
       const owner = work.get(name);
       // A unit of the wrong driver must go, like a unit without an assignment.
       const stray = owner !== undefined && driverOf(owner.assignment) !== driver;

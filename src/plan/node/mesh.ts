@@ -12,6 +12,7 @@ import { networkDriverOf } from './engines.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { explain, type Reason, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
+import { isOnTrial } from '#model/trial.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { drainEndsAt, phaseOf } from './instance.ts';
@@ -217,7 +218,7 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const { service, name } = network;
-    if (desired.has(service) || broken.has(service)) continue;
+    if (desired.has(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
     // Remove the sidecar's ports on the gateway first.
     if (snapshot.mesh.files.get(service)?.includes(`"${network.gateway}:`)) continue;
     steps.actions.push({

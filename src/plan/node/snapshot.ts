@@ -391,6 +391,7 @@ export type NodeAction =
   | (Action<'write_packet_filter'> & { rules: string; range?: string })
   | (Action<'remove_packet_filter'> & { range: string })
   | Action<'allow_local_calls'>
+  | Action<'restore_docker_chains'>
   | (Action<'write_hosts'> & { content: string })
   | (Action<'write_resolv_conf'> & { content: string })
   | Action<'renew_identity'>

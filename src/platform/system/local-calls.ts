@@ -1,5 +1,5 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
-// Guarantees: adds one rule to that chain, which all agents of the machine share, and changes no other rule.
+// Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/errors.ts';
 import { localMark } from '#plan/node/packet-filter/local-rules.ts';
@@ -21,13 +21,35 @@ const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
     () => false,
   );
 
-/** Whether this machine can forward calls between Docker's bridges, and list them. `previous` stays while another program locks iptables. */
-export async function readForwarding(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
-  if ((await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8').catch(() => '')).trim() !== '1') return undefined;
-  if (!(await succeeds(access(connectionsFile))) && !(await succeeds(runTool('conntrack', ['--version'])))) return undefined;
+/** Whether this machine can forward calls between Docker's bridges, and list them. */
+export async function canForward(): Promise<boolean> {
+  if ((await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8').catch(() => '')).trim() !== '1') return false;
+  return (await succeeds(access(connectionsFile))) || succeeds(runTool('conntrack', ['--version']));
+}
+
+/** Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another program locks iptables. */
+export async function readDockerChain(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
   if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');
   return out.includes(`-A ${chain} ${rule}\n`) ? 'open' : 'closed';
+}
+
+/** Those that Docker 20.10 to 28 creates only at its start, by table. A flush during the repair also removes the first one, and so is noticed. */
+const dockerChains = [
+  ['filter', chain],
+  ['nat', 'DOCKER'],
+  ...['', '-ISOLATION-STAGE-1', '-ISOLATION-STAGE-2', '-FORWARD', '-BRIDGE', '-CT', '-INTERNAL'].map((name) => ['filter', `DOCKER${name}`]),
+] as const;
+
+/** Without its chains, Docker can neither create a network nor publish a port. Existing ones stay as they are. */
+export async function restoreDockerChains(): Promise<void> {
+  for (const [table = '', name = ''] of dockerChains) {
+    // The machine may have no IPv6.
+    await succeeds(runTool('ip6tables', ['--wait', '2', '-t', table, '-N', name]));
+    const { status, error } = await iptables('-t', table, '-N', name);
+    if (status !== 0 && !/exists/.test(error))
+      throw new PhotonError('filter_failed', `could not restore Docker's chain ${name}: ${error.trim()}`, { next: 'Restart dockerd' });
+  }
 }
 
 /** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */

@@ -1,5 +1,5 @@
 // doctor: diagnoses certificates, store access and this machine, and suggests fixes.
-// Guarantees: writes nothing, neither on this machine nor in the store.
+// Guarantees: writes nothing in the store, and leaves nothing on this machine.
 import { existsSync } from 'node:fs';
 import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
@@ -15,6 +15,7 @@ import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from 
 import { gatherAuthorities } from './ca-directory.ts';
 import { known } from '#ops/doctor/known.ts';
 import { servesOneUser } from './machine.ts';
+import { runTrial } from './trial.ts';
 import { diagnoseCluster } from '#ops/doctor/diagnose.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
@@ -46,7 +47,7 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   const { endpoints, terminal } = context;
   const caDir = options.caDir ?? usualCaDir;
   const [agent, authorities] = await Promise.all([
-    known(() => agentFacts(context, options)),
+    known(() => agentFacts(context, requested, options)),
     options.caDir !== undefined || existsSync(caDir)
       ? known(async () => gatherAuthorities(caDir, await readPassphrase(options.env)))
       : undefined,
@@ -57,7 +58,11 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }
 
-async function agentFacts({ clock, clusterId }: Context, { agentConfig, env }: DoctorOptions): Promise<AgentFacts> {
+async function agentFacts(
+  { clock, clusterId, terminal }: Context,
+  requested: readonly Topic[],
+  { agentConfig, env }: DoctorOptions,
+): Promise<AgentFacts> {
   const file = agentConfig ?? defaultConfigFile;
   if (!existsSync(file)) {
     throw new PhotonError('not_found', `no agent is configured on this machine: ${file} does not exist`, {
@@ -71,7 +76,11 @@ async function agentFacts({ clock, clusterId }: Context, { agentConfig, env }: D
       next: `run the command with --cluster ${itsCluster} and its --endpoints`,
     });
   }
-  return gatherAgent(settings, clock.now());
+  const facts = await gatherAgent(settings, clock.now());
+  const isAsked = requested.length === 0 || requested.includes('machine');
+  if (!isAsked || settings.socket === undefined || settings.filter?.table === undefined) return facts;
+  const trial = await runTrial(file, () => terminal.err('trying the network with two containers\n'));
+  return { ...facts, machine: { ...facts.machine, trial } };
 }
 
 const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;

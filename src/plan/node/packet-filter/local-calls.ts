@@ -11,8 +11,10 @@ import type { UnitNetwork } from '#plan/shared/unit.ts';
 import { type Destination, leadsTo, type LocalRoute, localText, pairOf, pairsIn } from './local-rules.ts';
 import type { PacketFilterSnapshot } from './view.ts';
 
-/** Lets Docker's rules pass these calls, before the first container starts. */
+/** Keeps Docker's chains, and lets its rules pass these calls, before the first container starts. */
 export function planDockerRule({ packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
+  if (packetFilter?.view.known && packetFilter.view.value.isDockerFlushed && !packetFilter.isNodeDeleted)
+    return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
   const isClosed = packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;
   if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !packetFilter.lastNetworks?.length) return [];
   return [{ kind: 'allow_local_calls', key: 'local-calls', reason: 'Docker drops packets between its bridges' }];

@@ -10,6 +10,7 @@ import { knownUnits } from '#plan/node/engines.ts';
 import type { Assignment } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { dnsAddressOf } from '#model/service-range.ts';
+import { isOnTrial } from '#model/trial.ts';
 import { shortened } from '#model/unit-names.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { sha256Hex } from '#model/digest.ts';
@@ -250,7 +251,8 @@ function rulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): st
   const { clusterId, nodeId } = snapshot;
   const range = rangeOf(packetFilter);
   const portOfService = (service: string): number | undefined =>
-    packetFilter.namesPorts.get(meshProcessOf(snapshot.mesh.isolation, service));
+    packetFilter.namesPorts.get(meshProcessOf(snapshot.mesh.isolation, service)) ??
+    (isOnTrial(service, snapshot.nowMs) ? [...packetFilter.namesPorts.values()][0] : undefined);
   const internal = new Set([...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])));
   const bridges = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }) => {
     if (bridge === undefined) return [];

@@ -92,8 +92,11 @@ export interface FilterFacts {
   uplinkBridges?: readonly string[];
 }
 
-/** Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user. */
-const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99 };
+/**
+ * Rules for names come before those of Docker, which would take connections to its published ports. Those by cgroup come first, then those by user.
+ * The way out comes after Docker's and the operator's own translations.
+ */
+const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99, wayOut: 110 };
 /** Users that reach everything: root, the agent and the sidecars. */
 export const trustedUsers = 'trusted_users';
 /** Bit of the packet mark for local packets that may reach no private app. */
@@ -448,7 +451,12 @@ function isolationChains(facts: FilterFacts): string[] {
       'oifname @bridges drop',
       // Before version 27, Docker separates its networks only for IPv4.
       `meta nfproto ipv6 iifname @bridges ct status ! dnat ${toLocalBridge(facts.uplinkBridges)} reject`,
+      // `nft flush ruleset` removes Docker's rules until it restarts. These and the next chain do their work for our bridges.
+      ...['docker0', 'br-*'].map(
+        (name) => `iifname @bridges ct status ! dnat oifname "${name}" ${toLocalBridge(facts.uplinkBridges)} drop`,
+      ),
     ]),
+    chain('way_out', `nat hook postrouting priority ${natPriority.wayOut}`, ['iifname @bridges oifname != @bridges masquerade']),
     chain('chosen_ports', 'filter hook output priority mangle', chosenPortRules(sidecarUid, trustedUsers)),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),

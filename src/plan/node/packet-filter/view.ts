@@ -18,6 +18,8 @@ export interface FilterView {
   firstClientPort?: number;
   /** Whether Docker's rules pass calls between its bridges. Absent if this machine cannot forward them, or cannot list them. */
   forwarding?: 'closed' | 'open';
+  /** Docker's chains were there, and another program has removed them. */
+  isDockerFlushed?: boolean;
 }
 
 /** A cgroup of version 2. */

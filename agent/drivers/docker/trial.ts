@@ -1,0 +1,236 @@
+// The trial of `doctor`: sends real packets to and from two containers, each on a bridge of its own, as for two services.
+// Guarantees: needs no image but an empty one, with this program's Node.js. Removes all that it has created; after a kill, the running
+// agent removes containers and networks, and the next trial the image. Calls only hosts that the machine's own settings name.
+import { lookup } from 'node:dns/promises';
+import { existsSync } from 'node:fs';
+import { connect } from 'node:net';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import type Docker from 'dockerode';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { trialHost, trialMs, trialService } from '#model/trial.ts';
+import { containerName } from '#model/unit-names.ts';
+import type { Trial } from '#plan/doctor/facts.ts';
+import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import type { UnitNetwork } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { listTable } from '#platform/system/packet-filter.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { type AgentConfig, pathsOf } from '#agent/config.ts';
+import { dockerClient } from './client.ts';
+import { labelNames, resolvConfTarget } from './container-spec.ts';
+import { engineError } from './errors.ts';
+import { DockerNetworks } from './networks.ts';
+
+interface Target {
+  host: string;
+  port: number;
+}
+
+const imageLabel = 'photoncloud.trial';
+const appPort = 8080;
+/** An unprivileged user that every distribution has. */
+const otherUid = 65_534;
+const connectMs = 2000;
+const patienceMs = 45_000;
+const libraries = ['/usr', '/lib', '/lib64', '/etc/ld.so.cache'];
+
+const appScript = `require('net').createServer((socket) => socket.destroy()).listen(${appPort}); setTimeout(process.exit, ${trialMs});`;
+
+/** Node.js itself exits with lower codes. */
+const resultBase = 32;
+/** Its exit code has a bit for each result: an engine may keep no output. */
+const callerScript = `
+const { app, outside, hasSidecar } = JSON.parse(process.argv[1]);
+const call = (target) => new Promise((resolve, reject) =>
+  require('net').connect({ ...target, timeout: ${connectMs} }, resolve).on('timeout', reject).on('error', reject));
+const works = (attempt) => attempt.then(() => true, () => false);
+const retried = async (attempt) => {
+  for (const until = performance.now() + 15000; performance.now() < until; await new Promise((go) => setTimeout(go, 200)))
+    if (await works(attempt())) return true;
+};
+const resolve = () => new (require('dns').promises.Resolver)({ timeout: ${connectMs}, tries: 1 }).resolve4('${trialHost}');
+Promise.all([
+  works(call(app)),
+  hasSidecar && retried(resolve),
+  hasSidecar && retried(async () => call({ host: (await resolve())[0], port: 80 })),
+  outside.length > 0 && retried(() => Promise.any(outside.map(call))),
+]).then((results) => process.exit(results.reduce((code, result, at) => code + (result ? 2 ** at : 0), ${resultBase})));`;
+
+/** Needs root. Throws if the trial can't show anything. */
+export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Promise<Trial> {
+  const trial = new NetworkTrial(config, signal);
+  try {
+    return await trial.run();
+  } catch (thrown) {
+    throw thrown instanceof PhotonError ? thrown : engineError(thrown, 'run a container');
+  } finally {
+    await trial.remove();
+  }
+}
+
+class NetworkTrial {
+  readonly #config: AgentConfig;
+  readonly #signal: AbortSignal;
+  readonly #docker: Docker;
+  readonly #networks: DockerNetworks;
+  readonly #removals: (() => Promise<unknown>)[] = [];
+
+  constructor(config: AgentConfig, signal: AbortSignal) {
+    const { cluster, docker, node } = config;
+    this.#config = config;
+    this.#signal = signal;
+    this.#docker = dockerClient({ socketPath: docker.socket, timeout: patienceMs });
+    const pool = { networkPool: docker.network_pool, networkPrefix: docker.network_prefix };
+    this.#networks = new DockerNetworks(this.#docker, { clusterId: cluster.cluster_id, nodeId: node.node_id, ...pool });
+  }
+
+  async run(): Promise<Trial> {
+    const nowMs = systemClock.now();
+    const networks: UnitNetwork[] = [];
+    try {
+      for (const role of ['app', 'caller'] as const) {
+        const network = await this.#networks.ensure(trialService(role, nowMs));
+        this.#removals.push(() => this.#networks.remove(network.name));
+        networks.push(network);
+      }
+    } catch (thrown) {
+      const { code, message } = asPhotonError(thrown);
+      if (code === 'engine_failed') return { refusal: message };
+      throw thrown;
+    }
+    return this.#send(...(networks as [UnitNetwork, UnitNetwork]));
+  }
+
+  async remove(): Promise<void> {
+    for (const remove of this.#removals.toReversed()) await remove().catch(() => undefined);
+  }
+
+  async #send(ofApp: UnitNetwork, ofCaller: UnitNetwork): Promise<Trial> {
+    const { data_dir: dataDir, mesh } = this.#config;
+    const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);
+    // Its labels make the agent look at the networks now.
+    const server = await this.#create(image, ofApp, [appScript]);
+    // So does its removal, which therefore follows that of the networks if the engine allows that.
+    this.#removals.push(
+      ...[ofApp, ofCaller].map(
+        ({ name }) =>
+          () =>
+            this.#networks.remove(name),
+      ),
+      () => server.stop(),
+    );
+    await this.#awaitRules([ofApp, ofCaller]);
+    await server.start();
+    const host = (await server.inspect()).NetworkSettings.Networks[ofApp.name]?.IPAddress ?? '';
+    const app = { host, port: appPort };
+    const byRoot = await this.#until(async () => (await connects(app)) || !(await server.inspect()).State.Running);
+    const byUser = await asOtherUser(() => connects(app));
+    const hasSidecar = mesh.isolation === 'node' || (await diskFiles.list(pathsOf(dataDir).meshConfig)).length > 0;
+    const caller = await this.#create(image, ofCaller, [callerScript, JSON.stringify({ app, outside, hasSidecar })]);
+    await caller.start();
+    const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
+    if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)
+      throw new PhotonError('process_failed', `${process.execPath} does not run in a container with this machine's libraries`);
+    const bit = (at: number): boolean => (code & (1 << at)) !== 0;
+    return {
+      hasBridge: ofApp.bridge !== undefined,
+      pool: this.#config.docker.network_pool,
+      app: { byRoot, byUser, byService: bit(0) },
+      ...(hasSidecar && { names: { resolves: bit(1), calls: bit(2) } }),
+      outside: { hosts: outside.map((one) => `${one.host}:${one.port}`), isReached: bit(3) },
+    };
+  }
+
+  async #emptyImage(): Promise<string> {
+    const remove = (name: string): Promise<unknown> => this.#docker.getImage(name).remove();
+    for (const { Created, Id } of await this.#docker.listImages({ filters: { label: [imageLabel] } }))
+      if (systemClock.now() - 1000 * Created > trialMs) await remove(Id).catch(() => undefined);
+    const [repo, tag] = ['localhost/photoncloud-doctor', String(systemClock.now())];
+    this.#removals.push(() => remove(`${repo}:${tag}`));
+    const emptyArchive = Readable.from([Buffer.alloc(1024)]);
+    await text(await this.#docker.importImage(emptyArchive, { repo: `${repo}:${tag}`, changes: `LABEL ${imageLabel}=true` }));
+    return `${repo}:${tag}`;
+  }
+
+  async #create(image: string, { name: network, service }: UnitNetwork, script: string[]): Promise<Docker.Container> {
+    this.#signal.throwIfAborted();
+    const { cluster, data_dir: dataDir, node } = this.#config;
+    const name = containerName(cluster.cluster_id, service);
+    const mounts = [...libraries.map((path) => [path, path]), [process.execPath, '/node'], [pathsOf(dataDir).resolvConf, resolvConfTarget]];
+    this.#removals.push(() => this.#docker.getContainer(name).remove({ force: true }));
+    const body: Docker.ContainerCreateOptions = {
+      Image: image,
+      Cmd: ['/node', '-e', ...script],
+      User: `${otherUid}:${otherUid}`,
+      StopSignal: 'SIGKILL',
+      Labels: {
+        [labelNames.cluster]: cluster.cluster_id,
+        [labelNames.node]: node.node_id,
+        [labelNames.service]: service,
+        [labelNames.instance]: service,
+      },
+      HostConfig: {
+        NetworkMode: network,
+        CapDrop: ['ALL'],
+        // With SELinux, a container may not read the machine's libraries.
+        SecurityOpt: ['no-new-privileges', 'label=disable'],
+        Mounts: mounts.flatMap(([Source = '', Target = '']) =>
+          existsSync(Source) ? { Type: 'bind', Source, Target, ReadOnly: true } : [],
+        ),
+      },
+    };
+    return this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
+  }
+
+  /** The agent starts no container before its bridge has rules, unless it can have none. */
+  async #awaitRules(networks: readonly UnitNetwork[]): Promise<void> {
+    const { cluster, node } = this.#config;
+    const hasRules = async (): Promise<boolean> => {
+      const rules = await listTable(tableOf(cluster.cluster_id, node.node_id)).catch(() => undefined);
+      return networks.every(({ bridge }) => bridge === undefined || rules?.includes(bridge) !== false);
+    };
+    if (!(await this.#until(hasRules)))
+      throw new PhotonError('filter_failed', 'the agent wrote no rules for a new bridge', {
+        next: 'check that the agent runs and reaches the store',
+      });
+  }
+
+  async #until(isDone: () => Promise<boolean>): Promise<boolean> {
+    for (const endMs = systemClock.monotonic() + patienceMs; systemClock.monotonic() < endMs; await systemClock.sleep(100, this.#signal))
+      if (await isDone()) return true;
+    return false;
+  }
+}
+
+function connects(target: Target): Promise<boolean> {
+  const socket = connect({ ...target, timeout: connectMs });
+  return new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(true));
+    for (const failure of ['timeout', 'error']) socket.on(failure, () => resolve(false));
+  }).finally(() => socket.destroy());
+}
+
+/** The packet filter knows a socket by the user that created it. Nothing else may run in this process meanwhile. */
+async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
+  process.seteuid?.(otherUid);
+  try {
+    return await work();
+  } finally {
+    process.seteuid?.(0);
+  }
+}
+
+/** Of the store and the DNS servers: those on other machines that this machine itself reaches. */
+async function reachableHosts({ cluster }: AgentConfig): Promise<Target[]> {
+  const files = await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)));
+  const servers = [...files.join('\n').matchAll(/^nameserver\s+([\d.]+)(?:\s|$)/gm)];
+  const urls = new Set([...cluster.endpoints, ...servers.map(([, host]) => `dns://${host}:53`)]);
+  const reached = [...urls].map(async (url): Promise<Target[]> => {
+    const { hostname, port } = new URL(url);
+    const target = { host: (await lookup(hostname, 4)).address, port: Number(port) };
+    return !target.host.startsWith('127.') && !(await isOwnAddress(target.host)) && (await connects(target)) ? [target] : [];
+  });
+  return (await Promise.all(reached.map((one) => one.catch(() => [])))).flat();
+}

@@ -3,6 +3,7 @@ import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
 import { idle } from './idle.ts';
+import { idleMachine } from './idle-machine.ts';
 import { identity } from './certificates/identity.ts';
 import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
@@ -26,6 +27,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   memory,
   idle,
   install,
+  'idle-machine': idleMachine,
   convergence: () => convergence(isTraced),
   failover,
   rolling,

@@ -18,9 +18,9 @@ export function spentMs(pid: number): number {
   return (ticks * 1000) / ticksInSecond;
 }
 
-/** Resident memory of a process in MiB. */
-export function residentMiB(pid: number): number {
-  const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
-  if (!line?.[1]) throw new Error(`/proc/${pid}/status has no VmRSS`);
+/** Resident memory of a process in MiB: all of it, or a part. */
+export function residentMiB(pid: number, part: 'VmRSS' | 'RssAnon' | 'RssFile' = 'VmRSS'): number {
+  const line = new RegExp(`^${part}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  if (!line?.[1]) throw new Error(`/proc/${pid}/status has no ${part}`);
   return Number(line[1]) / 1024;
 }

@@ -379,7 +379,11 @@ export class MeshAgent implements Serving {
 
   async #openCluster({ cluster, identity }: ServiceConfig): Promise<Cluster> {
     const { openStore, stateDir, clock, random, log } = this.#options;
-    const first = identity && (await readIdentity(identity).catch(() => undefined));
+    const first =
+      identity &&
+      (await Promise.resolve(identity)
+        .then(readIdentity)
+        .catch(() => undefined));
     let shown: StoreIdentity = first ? { ca: first.bundle, cert: first.cert, key: first.key } : {};
     const key = clusterKey(cluster);
     const store = await openStore(cluster, {

@@ -273,9 +273,12 @@ export class MeshService {
     const checked = this.#checkedIdentity;
     // After a read error, the same files are checked again.
     this.#checkedIdentity = undefined;
-    const text = await readIdentity(files);
+    const text = readIdentity(files);
     this.#checkedIdentity = text.digest;
-    return text.digest === checked ? undefined : text;
+    if (text.digest === checked) return undefined;
+    // Calls continue between the certificates of many services.
+    await new Promise((resolve) => setImmediate(resolve));
+    return text;
   }
 
   /** Leaves its ports to the next process, which listens there too. Resolves when the last connection has closed. */

@@ -9,7 +9,7 @@ import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/errors.ts';
 import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { afterProbe, firstProbeState, probePauseMs, runKey } from '#plan/node/health/health.ts';
+import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/node/health/health.ts';
 import { checkProblem } from '#plan/node/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/node/health/probing.ts';
 import type { Engines } from '#agent/drivers/engines.ts';
@@ -139,7 +139,8 @@ export class Probes implements Part {
     const before = probed.state;
     const now = clock.monotonic();
     probed.state = afterProbe(before, result, probed.health, now);
-    this.#beginAfter(jittered(random, probePauseMs(probed.state, probed.health, now), 0.1), name, probed);
+    const pauseMs = probePauseMs(probed.state, probed.health, now);
+    this.#beginAfter(probed.state.ready ? sharedPauseMs(pauseMs, now) : jittered(random, pauseMs, 0.1), name, probed);
     if (probed.state.ready && !before.ready)
       log.debug({ instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) }, 'the probe succeeds');
     const counted = probed.state.failures > 0 && (probed.state.reason !== before.reason || before.failures < probed.health.unhealthy_after);

@@ -67,6 +67,25 @@ describe('http probe', () => {
     await waitFor('connections to close', () => open() === 0);
   });
 
+  it('reads the status after interim answers and across packets, and refuses other protocols and endless heads', async () => {
+    for (const [parts, expected] of [
+      [['HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHT', 'TP/1.1 503 No\r\n\r', '\n'], 'GET /x answered 503'],
+      [['HTTP/1.0 200\n\n'], 'ok'],
+      [['HTTP/1.1 2000 OK\r\n\r\n'], 'the answer is not HTTP/1'],
+      [['SSH-2.0-OpenSSH\r\n'], 'the answer is not HTTP/1'],
+      [['HTTP/1.1 200 OK\r\n', 'x'.repeat(20_000)], 'the head of the answer is too long'],
+      [['HTTP/1.1 200 OK\r\n'], 'connection reset before an answer'],
+    ] as const) {
+      const server = createServer({ noDelay: true }, (socket) => {
+        const send = (at: number): void =>
+          void (at < parts.length ? socket.write(parts[at] ?? '', () => setImmediate(send, at + 1)) : socket.end());
+        socket.on('error', () => undefined).once('data', () => send(0));
+      });
+      assert.equal(await reason(target('http', await listen(server), '/x')), expected);
+    }
+    assert.match(await reason(target('http', 1, '/ HTTP/1.1\r\nx: y')), /must be escaped/);
+  });
+
   it('ends within the timeout, whatever the app does', async () => {
     const { server: silent, open } = counted(createServer((socket) => socket.resume()));
     const port = await listen(silent);

@@ -3,9 +3,8 @@
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect as http2Connect, constants, type ClientHttp2Session } from 'node:http2';
-import { connect, type Socket } from 'node:net';
+import { connect, type OnReadOpts, type Socket } from 'node:net';
 import { contain, type Owner } from '#platform/exceptions.ts';
-import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ProbeTarget, Prober } from '#platform/ports.ts';
 import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
@@ -24,6 +23,7 @@ const proxyTellsWithinMs = 300;
 /** A health answer has only a few bytes. */
 const longestGrpcAnswer = 1_024;
 const closed = unreached('the connection was closed before an answer');
+const reset = unreached('connection reset before an answer');
 const unserved = '; set health: {type: tcp}, or serve grpc.health.v1 in the app';
 /** Advice by gRPC status: UNIMPLEMENTED, and NOT_FOUND for a service name that the app's health service does not know. */
 const grpcRemedies: Readonly<Record<string, string>> = { 12: unserved, 5: '; set health.path to a service whose health the app reports' };
@@ -67,13 +67,16 @@ const what = 'probe';
 const failing = (done: (answer: Failure) => void): Owner => ({ destroy: (error) => done(fail(error.message)) });
 
 /** Returns the first answer, or a failure after the timeout. `begin` returns a function that closes its connection. */
-function timed(target: ProbeTarget, begin: (target: ProbeTarget, done: (answer: Answer) => void) => () => void): Promise<Answer> {
+function timed<Target extends { timeoutMs: number }, Success = Answer>(
+  target: Target,
+  begin: (target: Target, done: (answer: Success | Failure) => void) => () => void,
+): Promise<Success | Failure> {
   const { timeoutMs } = target;
   return new Promise((resolve) => {
     let close: (() => void) | undefined;
     const giveUp = systemClock.deadline(timeoutMs, () => done(late(timeoutMs)));
     let over = false;
-    const done = (answer: Answer): void => {
+    const done = (answer: Success | Failure): void => {
       if (over) return;
       over = true;
       giveUp();
@@ -90,29 +93,46 @@ function timed(target: ProbeTarget, begin: (target: ProbeTarget, done: (answer: 
 }
 
 /** The kernel repeats its attempts, and the next program at this address would get the request. An open connection may still have an answer. */
-function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined): Socket {
-  const socket = connect({ host: addr, port });
+function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined, onread?: OnReadOpts): Socket {
+  const socket = connect({ host: addr, port, ...(onread && { onread }) });
   const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has ended')));
   ended?.addEventListener('abort', giveUp);
   return socket.once('close', () => ended?.removeEventListener('abort', giveUp));
 }
 
-/** Only the status matters: redirects are not followed, and the body is not read. */
-async function requestStatus(
-  { addr, port, path, timeoutMs }: HookTarget,
+type Status = { ok: true; status: number };
+
+/** Shared by all requests. Also the limit of a head, as in node:http. */
+const readBuffer = Buffer.alloc(16_384);
+
+/** Only the status matters: redirects are not followed, and the body is not read. node:http would take most of an idle agent's time. */
+function requestStatus(
+  target: HookTarget,
   method: 'GET' | 'POST',
   userAgent: string,
   ended: AbortSignal | undefined,
-): Promise<{ ok: true; status: number } | Failure> {
-  const headers = { host: `${addr.includes(':') ? `[${addr}]` : addr}:${port}`, 'user-agent': userAgent, connection: 'close' };
-  const createConnection = () => connectUntil({ addr, port }, ended);
-  try {
-    const { response } = await openResponse({ host: addr, port, path, method, headers, createConnection }, timeoutMs);
-    response.destroy();
-    return { ok: true, status: response.statusCode ?? 0 };
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'ETIMEDOUT' ? late(timeoutMs) : failureOf(error as Error);
-  }
+): Promise<Status | Failure> {
+  return timed<HookTarget, Status>(target, ({ addr, port, path }, done) => {
+    if (/[^\x21-\xff]/.test(path)) throw new Error('the path has a character that must be escaped');
+    let rest = '';
+    const callback = (length: number): boolean => {
+      const heads = (rest + readBuffer.toString('latin1', 0, length)).split(/\n\r?\n/);
+      rest = heads.pop() ?? '';
+      // An interim answer, such as 103, precedes the real one.
+      const head = heads.find((one) => !/^HTTP\/1\.\d 1\d\d/.test(one));
+      const status = Number(/^HTTP\/1\.\d (\d{3})\b/.exec(head ?? '')?.[1]);
+      if (status > 0) done({ ok: true, status });
+      else if (head !== undefined || !'HTTP/'.startsWith(rest.slice(0, 5))) done(fail('the answer is not HTTP/1'));
+      else if (rest.length > readBuffer.length) done(fail('the head of the answer is too long'));
+      return true;
+    };
+    const socket = connectUntil({ addr, port }, ended, { buffer: readBuffer, callback });
+    socket.on('error', (error) => done(failureOf(error)));
+    socket.on('end', () => done(reset));
+    const fields = `host: ${addr.includes(':') ? `[${addr}]` : addr}:${port}\r\nuser-agent: ${userAgent}\r\nconnection: close\r\n`;
+    socket.write(`${method} ${path || '/'} HTTP/1.1\r\n${fields}${method === 'POST' ? 'content-length: 0\r\n' : ''}\r\n`, 'latin1');
+    return () => socket.destroy();
+  });
 }
 
 const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSignal) => Promise<Answer>> = {
@@ -227,6 +247,6 @@ function failureOf(error: Error): Failure {
   if (error.cause instanceof Error) return failureOf(error.cause);
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === 'ECONNREFUSED') return unreached('connection refused');
-  if (code === 'ECONNRESET' || message === 'socket hang up') return unreached('connection reset before an answer');
+  if (code === 'ECONNRESET') return reset;
   return fail(message || code || 'connection failed');
 }

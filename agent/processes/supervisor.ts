@@ -120,6 +120,10 @@ export function createProcessStarter(options: ProcessStarterOptions): LocalStart
   return new Starter(options);
 }
 
+function asksForReplacement(pid: number): boolean {
+  return kernelProcess(pid)?.title.startsWith(leavingTitle) ?? false;
+}
+
 class Starter implements LocalStarter {
   readonly #dir: string;
   readonly #files: StateFiles;
@@ -133,7 +137,7 @@ class Starter implements LocalStarter {
   readonly #ends = new Map<string, { token: string; exitCode: number; endedAt: number; oomKills: number }>();
   readonly #subscribers = new Set<(name: string) => void>();
   /** Processes that were running at the last check and did not ask for a replacement. */
-  #seen = new Set<string>();
+  #seen = new Map<string, { pid: number; startTime: string }>();
   #watch: Timer | undefined;
 
   constructor(options: ProcessStarterOptions) {
@@ -211,7 +215,7 @@ class Starter implements LocalStarter {
       const observed = state && this.#observed(state);
       if (observed) found.push(observed);
     }
-    this.#seen = new Set(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map(({ name }) => name));
+    this.#seen = new Map(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]));
     return found;
   }
 
@@ -348,9 +352,11 @@ class Starter implements LocalStarter {
   async #look(): Promise<void> {
     const before = this.#seen;
     try {
-      await this.list();
-      for (const name of before) if (!this.#seen.has(name)) this.#tell(name);
-      for (const name of this.#seen) await this.#logs.look(name);
+      // The state files cost much more to read than /proc.
+      if (before.size === 0 || ![...before.values()].every(({ pid, startTime }) => isAlive(pid, startTime) && !asksForReplacement(pid)))
+        await this.list();
+      for (const name of before.keys()) if (!this.#seen.has(name)) this.#tell(name);
+      for (const name of this.#seen.keys()) await this.#logs.look(name);
     } catch {
       // The disk is unreadable. The agent's next pass reports that.
     }
@@ -469,7 +475,7 @@ class Starter implements LocalStarter {
       pid,
       startTime,
       state: running ? 'running' : 'exited',
-      ...(running && kernelProcess(pid)?.title.startsWith(leavingTitle) && { isLeaving: true }),
+      ...(running && asksForReplacement(pid) && { isLeaving: true }),
       ...(state.boot !== bootId() && { isOfLastBoot: true }),
       startedAt: startedAt ?? 0,
       ...(running || endedAt === undefined ? {} : { endedAt }),
@@ -527,7 +533,7 @@ class Starter implements LocalStarter {
       this.#onExit(child, state);
       if (spec.confinement) await confined(child, name);
       await this.#write(state);
-      this.#seen.add(name);
+      this.#seen.set(name, state);
       return this.#observedNow(state);
     } catch (error) {
       await this.#endFamily(intent);

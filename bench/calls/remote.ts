@@ -9,7 +9,7 @@ import { createIdentities } from '#bench/mesh/identities.ts';
 import { haproxyConfig } from '#bench/mesh/peers.ts';
 import type { Hop } from '#bench/mesh/proxy.ts';
 import type { Figure } from '#bench/report.ts';
-import { swarmLack } from '#bench/swarm.ts';
+import { allowSwarm, swarmLack } from '#bench/swarm.ts';
 import {
   addImage,
   type Client,
@@ -76,12 +76,7 @@ async function startHaproxys(near: Machine, far: Machine): Promise<Client> {
 }
 
 async function startSwarm(near: Machine, far: Machine): Promise<Client> {
-  // Swarm mode refuses an engine with live restore.
-  await onAll([near, far], async (machine) => {
-    await machine.write('/etc/docker/daemon.json', '{ "live-restore": false }');
-    await machine.must('systemctl reload docker');
-    await waitFor('Docker to reload', async () => (await machine.must("docker info -f '{{.LiveRestoreEnabled}}'")) === 'false\n');
-  });
+  await onAll([near, far], allowSwarm);
   await near.must(`docker swarm init --advertise-addr ${near.ip}; docker network create --driver overlay peer`);
   await far.must(`docker swarm join --token ${(await near.must('docker swarm join-token -q worker')).trim()} ${near.ip}`);
   for (const name of programNames) {

@@ -2,8 +2,8 @@
 // Guarantees: an invalid file is reported with its reason, and its previous content stays in effect; a deleted file removes its service,
 // but an unreadable directory does not count as empty. Changes are found by watching, and by a check every few seconds; only changed files
 // are parsed again.
-import { type FSWatcher, watch } from 'node:fs';
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { type FSWatcher, readFileSync, watch } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { parseServiceConfig, type ServiceConfig } from './config.ts';
@@ -35,7 +35,7 @@ export class ConfigSource {
     const files = new Map((await Promise.all(this.#paths.map(filesAt))).flat());
     const problems = new Map<string, string>();
     for (const file of this.#verdicts.keys()) if (!files.has(file)) this.#forget(file);
-    for (const [file, named] of files) await this.#readOne(file, named, problems);
+    for (const [file, named] of files) this.#readOne(file, named, problems);
     const services = new Map<string, ServiceConfig>();
     for (const config of this.#inForce.values()) {
       const other = services.get(config.name);
@@ -45,9 +45,10 @@ export class ConfigSource {
     return { services, problems };
   }
 
-  async #readOne(file: string, named: boolean, problems: Map<string, string>): Promise<void> {
+  /** Blocks: for a small file, the thread pool takes several times the processor time. */
+  #readOne(file: string, named: boolean, problems: Map<string, string>): void {
     try {
-      const { problem } = this.#verdictOn(file, await readFile(file, 'utf8'), named);
+      const { problem } = this.#verdictOn(file, readFileSync(file, 'utf8'), named);
       if (problem !== undefined) throw problem;
     } catch (thrown) {
       const cause = thrown as NodeJS.ErrnoException;

@@ -3,7 +3,7 @@
 // only, without session resumption, which would skip the checks of the peer. An identity never changes: a new one is loaded and used for
 // new handshakes.
 import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { PhotonError } from '#model/errors.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
@@ -44,8 +44,8 @@ export interface IdentityText {
 }
 
 /** Throws PhotonError `invalid_config`, naming the file. */
-export async function readIdentity(files: IdentityFiles): Promise<IdentityText> {
-  const [bundle, cert, key] = await Promise.all([read(files.bundle), read(files.cert), read(files.key)]);
+export function readIdentity(files: IdentityFiles): IdentityText {
+  const [bundle, cert, key] = [read(files.bundle), read(files.cert), read(files.key)];
   const digest = createHash('sha256')
     .update(JSON.stringify([files, bundle, cert, key]))
     .digest('hex');
@@ -98,9 +98,10 @@ function verifyOwn(chain: readonly Buffer[], anchors: readonly X509Certificate[]
   return leaf ? verifyPeer(chain, { ...rules, now: new X509Certificate(leaf).validFromDate.getTime() }) : verdict;
 }
 
-async function read(path: string): Promise<string> {
+/** Blocks: for a small file, the thread pool takes several times the processor time. */
+function read(path: string): string {
   try {
-    return await readFile(path, 'utf8');
+    return readFileSync(path, 'utf8');
   } catch (thrown) {
     const cause = thrown as NodeJS.ErrnoException;
     throw new PhotonError('invalid_config', `could not be read (${cause.code ?? cause.message})`, { where: path, cause });

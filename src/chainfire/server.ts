@@ -165,17 +165,19 @@ function secured({ cert, key, clientCa }: TlsFiles, port: SharedPort, revocation
     if (revocations.admit(socket, certificate)) port.take(socket, namesOf(certificate));
   };
   const server = usable(cert, () => createTlsServer({ ...others, ...shown }, take));
-  const timer = setInterval(() => {
+  let dueAt = 0;
+  return server.prependListener('connection', () => {
+    if (performance.now() < dueAt) return;
+    dueAt = performance.now() + renewedLookMs;
     try {
       const found = own();
       if (found.cert.equals(shown.cert)) return;
       server.setSecureContext({ ...others, ...found });
       shown = found;
     } catch {
-      // The file is incomplete, or its key is not written yet: the next check reads it again.
+      // The file is incomplete, or its key is not written yet: a later connection reads it again.
     }
-  }, renewedLookMs).unref();
-  return server.once('close', () => clearInterval(timer));
+  });
 }
 
 /** The common name, then the URIs. */

@@ -19,7 +19,6 @@ const exceptions: Readonly<Record<string, string>> = {
   'agent/drivers/docker/errors.ts': 'errors of the Docker Engine',
   'agent/drivers/docker/mounts.ts': 'errors of the Docker Engine',
   'agent/drivers/host-paths.ts': 'removes the path from an error of Node.js',
-  'agent/health/probe.ts': 'an error of Node.js without a code of its own',
   'controller/api/join.ts': 'a code, not a sentence',
   'mesh-agent/http2/request.ts': 'encodes a header',
   'mesh-agent/io/call-failure.ts': 'removes line breaks',

@@ -14,8 +14,11 @@ import { manPages } from './man-pages.ts';
 const root = join(import.meta.dirname, '../..');
 const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
 
-/** Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. */
-const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); exec "\${own%/*}/node" "$own" "$@"\n`;
+/**
+ * Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. With an arena for each thread, glibc
+ * would keep 7 to 20 MiB that V8's compilers have freed.
+ */
+const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export MALLOC_ARENA_MAX=1; exec "\${own%/*}/node" "$own" "$@"\n`;
 
 const completionFiles: Readonly<Record<string, string>> = {
   bash: 'bash-completion/completions/photoncloud-ctl',

@@ -32,10 +32,20 @@ export interface HealthServer {
 /** The default precision samples the event loop a hundred times a second, which is most of an idle program's load. */
 const eventLoopLagEveryMs = 250;
 
+/** Adds the default metrics when it is first read: their sampling wakes a program even if nothing reads them. */
+class LazyRegistry extends Registry {
+  #isRead = false;
+
+  override getMetricsAsArray(): ReturnType<Registry['getMetricsAsArray']> {
+    if (!this.#isRead) collectDefaultMetrics({ register: this, eventLoopMonitoringPrecision: eventLoopLagEveryMs });
+    this.#isRead = true;
+    return super.getMetricsAsArray();
+  }
+}
+
 /** A registry with the default process metrics and the number of exceptions. */
 export function createRegistry(): Registry {
-  const registry = new Registry();
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: eventLoopLagEveryMs });
+  const registry = new LazyRegistry();
   const exceptions: Counter<'what'> = new Counter({
     name: 'photoncloud_exceptions_total',
     help: 'Faults in the program itself, by what they ended. `program`: the program continued after them.',

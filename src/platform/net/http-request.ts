@@ -42,7 +42,7 @@ export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer 
   return within(timeoutMs, request, answer);
 }
 
-/** For streams, upgrades and probes: the deadline ends with the head. Rejects as `exchange`. Callers must read or destroy the response. */
+/** For streams and upgrades: the deadline ends with the head. Rejects as `exchange`. Callers must read or destroy the response. */
 export async function openResponse(options: HttpRequest, timeoutMs: number): Promise<OpenResponse> {
   const request = send(options, timeoutMs);
   return within(timeoutMs, request, headOf(request));

@@ -13,6 +13,20 @@ import { storeError } from './errors.ts';
 const tickMs = 5_000;
 const silentTicks = 3;
 
+/** The ticks of all open watches. They share a timer, so that their requests share a packet, and wake client and store once. */
+const ticks = new Set<() => void>();
+let sharedTicker: NodeJS.Timeout | undefined;
+
+/** Returns the function that ends the ticks. The first one may come early. */
+function shareTicks(tick: () => void): () => void {
+  if (ticks.size === 0) sharedTicker = setInterval(() => ticks.forEach((one) => one()), tickMs);
+  ticks.add(tick);
+  return () => {
+    ticks.delete(tick);
+    if (ticks.size === 0) clearInterval(sharedTicker);
+  };
+}
+
 interface Stream {
   write(item: IWatchRequest): void;
   end(): void;
@@ -29,7 +43,7 @@ export class EtcdWatch {
   readonly #handlers: WatchHandlers;
   readonly #fromRevision: number;
   readonly #source: ReturnType<EtcdConnection['stream']>;
-  readonly #ticker: NodeJS.Timeout;
+  #endTicks: () => void;
   /** The last revision that was delivered, or that contains nothing for this watch. */
   #revision: number;
   #silent = 0;
@@ -47,7 +61,9 @@ export class EtcdWatch {
     this.#revision = fromRevision - 1;
     this.#onOver = onOver;
     this.#source = connection.stream();
-    this.#ticker = setInterval(() => this.#tick(), tickMs);
+    // Until the watch is open, an early tick would report a timeout.
+    const ticker = setInterval(() => this.#tick(), tickMs);
+    this.#endTicks = () => clearInterval(ticker);
     this.#open().catch((error: unknown) => this.#fail(error));
   }
 
@@ -96,6 +112,8 @@ export class EtcdWatch {
 
   #created(revision: number): void {
     this.#isCreated = true;
+    this.#endTicks();
+    this.#endTicks = shareTicks(() => this.#tick());
     this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay silent for long.
@@ -157,7 +175,7 @@ export class EtcdWatch {
   #finish(): boolean {
     if (this.#over) return false;
     this.#over = true;
-    clearInterval(this.#ticker);
+    this.#endTicks();
     if (this.#stream) endStream(this.#stream);
     this.#parts = [];
     this.#onOver();

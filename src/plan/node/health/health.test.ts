@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { healthOf } from '#model/defaults.ts';
-import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs } from './health.ts';
+import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './health.ts';
 import { unit } from '#plan/node/testing/fixtures.ts';
 
 const health = { ...healthOf({ protocol: 'http' }), healthy_after: 2, unhealthy_after: 3, start_period_s: 10, interval_s: 5 };
@@ -61,4 +61,10 @@ test('the end of a unit has a code, with the exit code or the message of the eng
   assert.equal(exitReason(unit('a', { state: 'exited', exitCode: 137, oomKills: 1 })).code, 'out_of_memory');
   const failed = exitReason(unit('a', { error: 'exec format error' }));
   assert.deepEqual(failed, { code: 'start_failed', details: { problem: 'exec format error' } });
+});
+
+test('probes with the same interval share five times in it, and none moves by more than a tenth', () => {
+  const starts = Array.from({ length: 50 }, (_, at) => 100_500 + 100 * at);
+  assert.equal(new Set(starts.map((nowMs) => nowMs + sharedPauseMs(5000, nowMs))).size, 5);
+  for (const nowMs of starts) assert.ok(Math.abs(sharedPauseMs(5000, nowMs) - 5000) <= 500);
 });

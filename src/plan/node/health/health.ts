@@ -54,6 +54,12 @@ export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: n
   return Math.min(intervalMs / 10, 25 * 2 ** Math.min(state.probes, 20));
 }
 
+/** Changes a pause by at most a tenth, so that it ends with those of other probes: together they take much less processor time. */
+export function sharedPauseMs(pauseMs: number, nowMs: number): number {
+  const stepMs = pauseMs / 5;
+  return Math.round((nowMs + pauseMs) / stepMs) * stepMs - nowMs;
+}
+
 /** 128 + SIGKILL. */
 const killedCode = 137;
 

@@ -1,0 +1,29 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { copyFileSync, readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { connect } from 'node:tls';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { startChainfire } from '#chainfire/testing/subjects.ts';
+
+test('the store presents a renewed certificate without a restart', async (t) => {
+  const [first, next] = [new StoreCertificates('prod'), new StoreCertificates('prod')];
+  const [own, renewed] = [first.tls(), next.tls()];
+  const server = await startChainfire({ tls: { cert: own.certFile, key: own.keyFile } });
+  t.after(async () => {
+    await server.stop();
+    for (const one of [first, next]) one.close();
+  });
+  const presents = async (file: string): Promise<boolean> => {
+    const { hostname: host, port } = new URL(server.url);
+    const socket = connect({ host, port: Number(port), rejectUnauthorized: false });
+    await once(socket, 'secureConnect');
+    const { fingerprint256 } = socket.getPeerCertificate();
+    socket.destroy();
+    return fingerprint256 === new X509Certificate(readFileSync(file)).fingerprint256;
+  };
+  await waitFor('the first certificate', () => presents(own.certFile));
+  for (const file of ['keyFile', 'certFile'] as const) copyFileSync(renewed[file], own[file]);
+  await waitFor('the renewed certificate', () => presents(renewed.certFile));
+});

@@ -23,6 +23,16 @@ export const schema = {
         leaf_days: { type: 'number', exclusiveMinimum: 0, maximum: 3650, default: 90 },
       },
     },
+    backup: {
+      type: 'object',
+      additionalProperties: false,
+      properties: {
+        // Days; 7 by default.
+        keep: { type: 'integer', minimum: 1, maximum: 3650 },
+        // A line of `sh`, with the file as $1.
+        copy_command: { type: 'string', minLength: 1 },
+      },
+    },
     election: {
       type: 'object',
       additionalProperties: false,

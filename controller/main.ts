@@ -25,6 +25,7 @@ import { addressesOf } from './api/tls-listener.ts';
 import { type Api, type ApiOptions, type ApiOutcome, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from './config.ts';
 import { type Controller, createController } from './controller.ts';
+import { backupStepsOf, basisIn, startBackups } from './maintenance/backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';
 
@@ -91,10 +92,12 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     unhealthy: () => undefined,
     unready: () => controller.unready(),
   });
+  const backups = api && backUpDaily(settings, { api, authorities, controller, log });
   continueAfterExceptions(log);
   log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
   if (!signal.aborted) await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
   log.info({}, 'stopping: finishing open requests and writes');
+  backups?.close();
   await api?.close();
   await controller.close();
   await users.close();
@@ -103,6 +106,25 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await health.close();
   await store.close();
   authorities?.close();
+}
+
+function backUpDaily(
+  settings: ControllerSettings,
+  { api, authorities, controller, log }: { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
+): { close(): void } | undefined {
+  const steps = backupStepsOf(settings);
+  if (!steps) return undefined;
+  return startBackups({
+    ...steps,
+    clock: systemClock,
+    files: diskFiles,
+    log,
+    clusterId: settings.cluster.cluster_id,
+    // The first pass decides whether the store is trusted.
+    ready: controller.ready.then(() => controller.idle()),
+    basis: () => (controller.unready() === undefined ? basisIn(controller.tables, authorities.caIds()) : undefined),
+    onStatus: (status) => api.noteBackup(status),
+  });
 }
 
 async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log): Promise<CaDirectory | undefined> {

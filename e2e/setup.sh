@@ -17,7 +17,7 @@ declare -A package_of=(
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble
   [zsh]=zsh [fish]=fish [promtool]=prometheus
-  [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client
+  [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age
 )
 # Modules and libraries have no command to look for.
 declare -A file_of=(

@@ -57,6 +57,7 @@ export interface StoreReading {
   /** The own Node record and the cluster's meta record; only while the store is trusted. */
   node?: KeyValue;
   meta?: KeyValue;
+  restore?: ClusterMeta['restore'];
   /** Only while the store is trusted, but also without a session. */
   callRules?: CallRules;
   leaseS: number;
@@ -148,7 +149,7 @@ export class DesiredStateReader {
       const details = { agent: environment, cluster: record.environment };
       conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
     }
-    const records = { node: node.kv, meta: meta.kv, callRules: this.#callRules.read(mirror, record) };
+    const records = { node: node.kv, meta: meta.kv, restore: record.restore, callRules: this.#callRules.read(mirror, record) };
     return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
   }
 

@@ -30,6 +30,7 @@ import {
   type ProbeState,
   type ProcessView,
 } from '#plan/node/snapshot.ts';
+import { unrecordedView } from '#plan/node/certificates/replacement.ts';
 import { supersededView } from '#plan/node/certificates/trust-bundle.ts';
 import type { ApplyContext } from '#agent/apply.ts';
 import { caddyProcess, certifiedHosts } from '#agent/caddy/caddy.ts';
@@ -86,7 +87,9 @@ export class SnapshotMaker {
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
     const { clock } = interfaces;
     const check: CertificateCheck = (certificate) => {
-      const superseded = supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() });
+      const superseded =
+        supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() }) ??
+        unrecordedView(reading.restore, certificate.issuer);
       return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
     };
     const waits = waitsOf(executor);

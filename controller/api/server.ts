@@ -84,6 +84,8 @@ export interface Api {
   address: { host: string; port: number };
   /** Reports in this controller's record whether it trusts the store. */
   noteTrust(refusal: StoreRefusal | undefined): void;
+  /** Reports the state of its backups there. */
+  noteBackup(status: Controller['backup']): void;
   /** Stops listening, gives open requests 5 s, then closes the rest. */
   close(): Promise<void>;
 }
@@ -140,6 +142,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       distrust = refusal && explainDistrust(refusal);
       presence.tell();
     },
+    noteBackup: (status) => presence.noteBackup(status),
     close: async () => {
       closed = true;
       watch.cancel();

@@ -27,6 +27,7 @@ export interface PresenceOptions {
 export interface Presence {
   /** Writes the record again if it has changed. */
   tell(): void;
+  noteBackup(status: Controller['backup']): void;
   close(): Promise<void>;
 }
 
@@ -40,6 +41,7 @@ export function announce(options: PresenceOptions): Presence {
   let written = '';
   let writing = Promise.resolve();
   let closed = false;
+  let backup: Controller['backup'];
   const write = async (): Promise<void> => {
     const lease = holder.current();
     const trust = options.storeTrust();
@@ -52,6 +54,7 @@ export function announce(options: PresenceOptions): Presence {
       endpoints: [...options.endpoints()],
       ...(trust && { store: trust }),
       ...(distrust && { distrust }),
+      ...(backup && { backup }),
       version,
     };
     const value = encodeRecord(record);
@@ -73,6 +76,10 @@ export function announce(options: PresenceOptions): Presence {
   const holder = holdLease(store, { ttlS, clock, random, log, onHeld: tell });
   return {
     tell,
+    noteBackup: (status) => {
+      backup = status;
+      tell();
+    },
     close: async () => {
       closed = true;
       await writing;

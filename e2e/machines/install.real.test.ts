@@ -66,6 +66,7 @@ test('a port in use stops install, and a dry run lists the changes; neither writ
 test('install makes a cluster that the user behind sudo can use, and keeps the settings of Docker', async () => {
   const { code, stdout, stderr } = await withSudo('install');
   assert.equal(code, 0, stdout + stderr);
+  assert.match(stdout, /AGE-SECRET-KEY-1/);
   assert.equal(await one.read('/etc/docker/daemon.json'), '{\n    "live-restore": true,\n    "log-level": "warn"\n}\n');
   assert.equal(await one.must('docker info --format {{.LiveRestoreEnabled}}'), 'true\n');
   const run = { image: busyboxImage, volumes: [{ source: 'pages', target: '/data' }] };

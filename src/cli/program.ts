@@ -14,6 +14,7 @@ import { withFormatGuard } from '#store/format-guard.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
+import { addClusterCommands } from './commands/cluster/index.ts';
 import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
@@ -179,6 +180,15 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
   return { action, storeAction };
 }
 
+function installHostOf(host: Host, open: Open, ran: (code: number) => void): InstallHost {
+  return {
+    ...host,
+    ran,
+    open: (flags, other) => open(flags, { ...host, ...other }),
+    execute: (other) => execute({ ...host, ...other }, open),
+  };
+}
+
 /** Defines the program with its commands; `ran` gets the exit code. */
 function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const program = new Command('photoncloud-ctl')
@@ -237,6 +247,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addMeshCommands(program, action, host.env);
   addDoctorCommand(program, action, host.env);
   addStoreCommands(program, action, storeAction, host.env);
+  addClusterCommands(program, action, host.env);
   addComposeCommands(program, host, ran);
   addStackCommands(program, action, host.env);
   addCompletionCommands(program, {
@@ -245,7 +256,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
     parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   addDevCommand(program, host, ran);
-  const installHost: InstallHost = { ...host, ran, execute: (other) => execute({ ...host, ...other }, open) };
+  const installHost = installHostOf(host, open, ran);
   addInstallCommands(program, installHost);
   addControlPlaneCommands(program, action, installHost, host.stdin);
   return program;

@@ -11,7 +11,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { keyOf } from '#model/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { withCluster } from './commands/store/client-config.ts';
+import { withTable } from './commands/store/client-config.ts';
 import { runHere, untilAnswered } from './testing/run.ts';
 
 interface Output {
@@ -218,12 +218,12 @@ test('a configuration in any notation keeps all settings except the credentials'
   const named = { endpoints: ['https://a:1', 'https://b:1'], username: undefined };
   const lines = '# top\n[cluster] # here\nusername = "x"\n  endpoints = ["http://a:1"]\ncluster_id = "c"\n\n[other]\nendpoints = "kept"\n';
   assert.equal(
-    withCluster(lines, named),
+    withTable(lines, 'cluster', named),
     '# top\n[cluster] # here\nendpoints = [ "https://a:1", "https://b:1" ]\ncluster_id = "c"\n\n[other]\nendpoints = "kept"\n',
   );
-  const several = withCluster('cluster = { endpoints = ["http://a:1"], cluster_id = "c" }\n', named);
+  const several = withTable('cluster = { endpoints = ["http://a:1"], cluster_id = "c" }\n', 'cluster', named);
   assert.equal(several, '[cluster]\nendpoints = [ "https://a:1", "https://b:1" ]\ncluster_id = "c"\n');
-  assert.equal(withCluster('', { cluster_id: 'c' }), '[cluster]\ncluster_id = "c"\n');
+  assert.equal(withTable('', 'cluster', { cluster_id: 'c' }), '[cluster]\ncluster_id = "c"\n');
 });
 
 test('the embedded store is reported as such', async () => {

@@ -1121,6 +1121,27 @@ export interface ClusterMeta {
    */
   epoch?: number;
   /**
+   * The last `install --restore`.
+   */
+  restore?: {
+    /**
+     * When its backup was written.
+     */
+    backup_at: string;
+    /**
+     * Agents replace the certificates that they got between the backup and this time.
+     */
+    restored_at: string;
+    /**
+     * The node that wrote the backup.
+     */
+    node_id?: string;
+    /**
+     * While false, all programs freeze. `cluster confirm-restore` sets it.
+     */
+    confirmed: boolean;
+  };
+  /**
    * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it; `apply` and `edit` do not change it.
    */
   format?: number;
@@ -1231,6 +1252,23 @@ export interface Controller {
      * For the operator.
      */
     message: string;
+  };
+  /**
+   * Its daily backups; absent without a recovery key.
+   */
+  backup?: {
+    /**
+     * The public half of the recovery key.
+     */
+    recipient?: string;
+    /**
+     * When it wrote its newest backup.
+     */
+    at?: string;
+    /**
+     * The step that failed in the last attempt.
+     */
+    failed?: 'write' | 'copy';
   };
   /**
    * Version of the controller.

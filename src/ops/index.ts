@@ -50,6 +50,9 @@ export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 
+// Recovery
+export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';
+
 // Policies and audit
 export { listAudit, verifyAudit } from './audit/read.ts';
 export { explainPolicy } from './policies/explain.ts';

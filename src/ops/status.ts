@@ -24,8 +24,8 @@ export async function clusterStatus(context: OpContext): Promise<ClusterStatus> 
   );
   return summarizeCluster({
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
-    nowMs: context.clock.now(),
     revision,
+    nowMs: context.clock.now(),
     all: kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []),
     strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
     waiting: machines.filter(({ decision }) => decision === undefined).length,

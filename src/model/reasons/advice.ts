@@ -77,6 +77,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   uid_lost: (_, { epoch }) => `put the uid back: ${editMeta}; or, to continue without it, ${raise(epoch)}`,
   foreign_store: (_, { epoch }) => `check the endpoints; or, to continue with this store, ${raise(epoch)}`,
   older_state: (_, { epoch }) => `to continue with the restored state, ${raise(epoch)}`,
+  restore_unconfirmed:
+    'list what the backup does not know: photoncloud-ctl cluster reconnect. To stop that and continue: photoncloud-ctl cluster confirm-restore',
   newer_format: (_, { program = 'this program' }) => `upgrade ${program}: until then it changes nothing`,
   no_node_record: 'check node_id; if the record was deleted by mistake, apply it again: photoncloud-ctl apply -f FILE',
   invalid_node_record: ({ node }) => `correct the record: photoncloud-ctl edit node ${node}`,
@@ -301,6 +303,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   share_crowded: ({ node }) =>
     `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   store_open: 'photoncloud-ctl store secure',
+  backup_failed: 'read why on its machine: journalctl -u photoncloud-controller --grep backup',
+  backup_old: 'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
+  recovery_keys_differ: 'give all of them a new one: photoncloud-ctl cluster recovery-key',
 };
 
 /** Codes that have advice of their own. */

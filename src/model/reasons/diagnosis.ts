@@ -96,5 +96,14 @@ export const diagnosisReasons = {
     ({ node, part, bytes, limit }) =>
       `node ${node} uses ${bytesText(bytes)} of the ${bytesText(limit)} that the store has for its ${part}; the store refuses more`,
   ),
+  backup_failed: row(
+    { controller: 'text', step: 'text' },
+    ({ controller, step }) => `the controller ${controller} could not ${step} its backup`,
+  ),
+  backup_old: row(
+    { controller: 'text', at: 'text' },
+    ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,
+  ),
+  recovery_keys_differ: row({}, () => 'the controllers encrypt their backups for different recovery keys'),
   store_open: row({ store: 'text' }, ({ store }) => `${store} has no access control: anyone who can reach it has full access`),
 } as const;

@@ -11,6 +11,10 @@ export const storeReasons = {
     ({ uid, known }) => `it is another store: its uid is ${uid}, not ${known}`,
   ),
   older_state: row({ epoch: 'number' }, () => 'the store was restored from an older state: changes that were seen before are missing'),
+  restore_unconfirmed: row(
+    { backup_at: 'text' },
+    ({ backup_at: at }) => `the cluster was restored from its backup of ${at}, and is frozen until an operator confirms that`,
+  ),
   /** `program`: set if another program shows the reason. */
   newer_format: row(
     { format: 'number', supported: 'number', program: 'text?' },

@@ -19,6 +19,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     created_at: 'kept',
     uid: 'first',
     epoch: 'kept',
+    restore: 'kept',
     format: 'upgrade',
     service_range: 'kept',
     mesh_access: 'kept',

@@ -10,14 +10,14 @@ import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
-import { checkStore } from './store.ts';
+import { checkBackups, checkStore } from './store.ts';
 
 export const topics = ['cert', 'store', 'machine'] as const;
 export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,
-  store: ({ store }) => checkStore(store),
+  store: ({ nowMs, store }) => [...checkStore(store), ...checkBackups(store, nowMs)],
   machine: checkHost,
 };
 

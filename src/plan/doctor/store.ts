@@ -3,6 +3,7 @@ import { reasonOf } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
+import { backupProblems } from '#plan/recovery/backups.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts, StoreSpace } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
@@ -10,6 +11,14 @@ import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, war
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
   return [...checkTrust(store), ...checkUse(store)];
+}
+
+/** A client that may not read the controllers learns that from `store_trust`. */
+export function checkBackups({ controllers }: StoreFacts, nowMs: number): Finding[] {
+  const all = isKnown(controllers) ? controllers.value : [];
+  const times = all.flatMap(({ backup }) => backup?.at ?? []).sort();
+  const troubles = backupProblems(all, nowMs).map((problem) => warn(problem));
+  return checkFindings('backup', troubles, times.length, `the newest backup is from ${times.at(-1)}`);
 }
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {

@@ -43,6 +43,7 @@ export interface ClusterFiles {
   /** An earlier `install` was interrupted before its store was complete. */
   hasUnfinishedStore: boolean;
   hasCa: boolean;
+  hasRecoveryKey: boolean;
   /** The agent has a certificate. */
   hasJoined: boolean;
   /** The users of the units exist, and can use their files. */

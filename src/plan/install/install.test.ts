@@ -21,12 +21,13 @@ const fresh: MachineFacts = {
 const noFiles: ClusterFiles = {
   hasKeys: false,
   hasCa: false,
+  hasRecoveryKey: false,
   hasStore: false,
   hasUnfinishedStore: false,
   hasJoined: false,
   hasUsers: false,
 };
-const allFiles = { hasKeys: true, hasCa: true, hasStore: true, hasJoined: true, hasUsers: true };
+const allFiles = { hasKeys: true, hasCa: true, hasRecoveryKey: true, hasStore: true, hasJoined: true, hasUsers: true };
 
 function plan(facts: Partial<MachineFacts>, files: Partial<ClusterFiles> = {}, request: Partial<InstallRequest> = {}) {
   const planned = planInstall(
@@ -53,7 +54,18 @@ test('a new machine gets a cluster, and each program starts after those that it 
     'join',
     'start_unit agent',
     'give_access',
+    'create_recovery_key',
   ]);
+});
+
+test('a restore keeps the recovery key, starts all programs again, and replaces no store', () => {
+  const request = { backupAt: '2026-01-01T00:00:00Z' };
+  const { names, text } = plan({ configured: all, running: all }, { ...allFiles, hasStore: false }, request);
+  assert.deepEqual(
+    [names, text],
+    [['restore_cluster', 'create_users', 'start_unit chainfire', 'start_unit controller', 'start_unit agent'], ''],
+  );
+  assert.match(plan({ configured: all }, allFiles, request).text, /^fail: this machine has a store/);
 });
 
 test('a complete installation needs no change, also if its own programs use their ports', () => {

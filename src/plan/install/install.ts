@@ -9,7 +9,8 @@ import { freeRange, networkIn, serviceRanges } from './ranges.ts';
 
 export type ClusterChange =
   | { change: 'create_cluster'; serviceRange: string }
-  | { change: 'create_users' | 'join' }
+  | { change: 'restore_cluster'; hasJoined: boolean }
+  | { change: 'create_users' | 'join' | 'create_recovery_key' }
   | { change: 'write_settings' | 'start_unit'; program: UnitProgram }
   | { change: 'give_access'; user: string };
 export type InstallChange = MachineChange | ClusterChange;
@@ -21,11 +22,17 @@ export interface InstallRequest {
   isIngress: boolean;
   /** Absent: the first free one. */
   serviceRange?: string | undefined;
+  /** The time of the backup to restore; absent: none. */
+  backupAt?: string | undefined;
 }
 
 export function planInstall(facts: MachineFacts, files: ClusterFiles, request: InstallRequest): Planned<InstallChange> {
-  const { configured, running } = facts;
-  const isNew = !files.hasStore && (files.hasUnfinishedStore || (!files.hasKeys && !configured.includes('photoncloud-agent')));
+  const { configured } = facts;
+  const isRestore = request.backupAt !== undefined;
+  // A restore stops all programs.
+  const running = isRestore ? [] : facts.running;
+  const isNew =
+    isRestore || (!files.hasStore && (files.hasUnfinishedStore || (!files.hasKeys && !configured.includes('photoncloud-agent'))));
   const isFirst = isNew || files.hasStore;
   const runs: Partial<Record<UnitProgram, boolean>> = {
     'photoncloud-chainfire': isFirst,
@@ -37,7 +44,8 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   // The store of a killed run may still listen.
   const listeners = facts.listeners.filter(({ port }) => !files.hasUnfinishedStore || port !== installPorts.store);
   const machine = planMachine({ ...facts, listeners }, { programs, isIngress: joins && request.isIngress });
-  const cluster = isNew ? planCluster(facts, request) : { troubles: checkFiles(facts, files), changes: [] };
+  const created = isRestore ? planRestore(facts, files) : planCluster(facts, request);
+  const cluster = isNew ? created : { troubles: checkFiles(facts, files), changes: [] };
   const others = programs.filter((program) => program !== 'photoncloud-agent');
   const start = (program: UnitProgram): ClusterChange[] =>
     programs.includes(program) && !running.includes(program) ? [{ change: 'start_unit', program }] : [];
@@ -52,6 +60,8 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
     ...((isNew || files.hasCa) && files.userWithoutAccess !== undefined
       ? [{ change: 'give_access', user: files.userWithoutAccess } as const]
       : []),
+    // Last, so that the key is at the end of the output.
+    ...(!isRestore && (isNew || (files.hasCa && !files.hasRecoveryKey)) ? [{ change: 'create_recovery_key' } as const] : []),
   ];
   return { troubles: [...machine.troubles, ...cluster.troubles], changes };
 }
@@ -66,9 +76,19 @@ function planCluster({ networks }: MachineFacts, { serviceRange: named }: Instal
   };
 }
 
+function planRestore({ configured }: MachineFacts, { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles): Planned<ClusterChange> {
+  const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
+  const troubles = [
+    hasStore && failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
+    hasUnfinishedStore && failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),
+    configured.includes('photoncloud-etcd') && failure('this machine is a member of etcd', 'restore on another machine'),
+  ];
+  return { troubles: troubles.filter((trouble) => trouble !== false), changes: [{ change: 'restore_cluster', hasJoined }] };
+}
+
 /** An empty store in place of a lost one would hide the loss. */
 function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
-  const advice = 'restore the cluster from its backup (docs/backup.md). To delete it instead: photoncloud-ctl uninstall --purge';
+  const advice = `restore its backup: photoncloud-ctl install --restore FILE (see ${installPaths.controller}/backups). To delete the cluster instead: photoncloud-ctl uninstall --purge`;
   if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
   if (!hasStore && (configured.length === 0 || configured.includes('photoncloud-chainfire')))
     return [failure(`${installPaths.settings} has the files of a cluster, but its store is missing: ${installPaths.store}`, advice)];
@@ -76,10 +96,14 @@ function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFi
 }
 
 /** What a change does, for the operator. */
-export function describeChange(change: InstallChange, { clusterId, ip, isIngress }: InstallRequest): string {
+export function describeChange(change: InstallChange, { backupAt, clusterId, ip, isIngress }: InstallRequest): string {
   switch (change.change) {
     case 'create_cluster':
       return `create the cluster ${clusterId} at ${ip}, with its CA and its store; services get addresses in ${change.serviceRange}`;
+    case 'restore_cluster':
+      return `restore the cluster ${clusterId} at ${ip}, with its CA and its store, from the backup of ${backupAt}`;
+    case 'create_recovery_key':
+      return 'create the recovery key, for daily backups';
     case 'create_users':
       return 'create users for the store and the controller';
     case 'write_settings':

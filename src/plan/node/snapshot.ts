@@ -112,10 +112,10 @@ export interface IssuerView {
   turnMs: number;
 }
 
-/** A certificate whose CA no longer signs. */
+/** A certificate whose CA no longer signs, or that a restored store does not know. */
 export interface SupersededView {
-  /** The CA that signs now. */
-  by: string;
+  /** The CA that signs now; absent after a restore. */
+  by?: string;
   /** When to request a new one, monotonic ms. */
   replaceAtMs: number;
   /** Whether the nodes still trust its root. */

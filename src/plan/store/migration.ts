@@ -47,9 +47,12 @@ export function withRaisedEpoch(text: string, nowMs: number): string {
     return text;
   }
   if (!isObject(record)) return text;
-  const { epoch } = record as { epoch?: unknown };
-  const before = Number.isSafeInteger(epoch) ? Number(epoch) : 0;
-  return JSON.stringify({ ...record, epoch: Math.max(before + 1, Math.floor(nowMs / 1000)) });
+  return JSON.stringify({ ...record, epoch: raisedEpoch((record as { epoch?: unknown }).epoch, nowMs) });
+}
+
+/** The epoch that follows this one. */
+export function raisedEpoch(epoch: unknown, nowMs: number): number {
+  return Math.max((Number.isSafeInteger(epoch) ? Number(epoch) : 0) + 1, Math.floor(nowMs / 1000));
 }
 
 const justMs = 600_000;

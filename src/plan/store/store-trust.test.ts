@@ -16,6 +16,7 @@ const same = historyOf('a', 'b', 'b');
 const seen = (change: Partial<StoreView> = {}): StoreView => ({ revision: 101, meta: { uid: 'one', epoch: 1 }, history: same, ...change });
 const raised = { uid: 'one', epoch: 2 };
 const { mark: _mark, ...unmarked } = before;
+const restore = { backup_at: '2026-01-01T00:00:00Z', restored_at: '2026-01-02T00:00:00Z', confirmed: false };
 const newer = formatVersion + 1;
 /** As a program reads it from its file. */
 const afterNewer = parseStoreMemory(trustStore(before, seen({ meta: { format: newer } })).memory);
@@ -27,6 +28,8 @@ const table: [string, StoreMemory | undefined, StoreView, string][] = [
   ['a store seen for the first time', undefined, seen(), 'trusted'],
   ['a store seen for the first time, without uid and history', undefined, seen({ meta: {}, history: 'absent' }), 'trusted'],
 
+  ['a restore that is not confirmed', before, seen({ meta: { ...raised, restore } }), 'restore_unconfirmed'],
+  ['a restore that is not confirmed, seen for the first time', undefined, seen({ meta: { ...raised, restore } }), 'restore_unconfirmed'],
   ['no meta record', before, seen({ meta: 'absent' }), 'no_meta'],
   ['no meta record, seen for the first time', undefined, seen({ meta: 'absent' }), 'no_meta'],
   ['a broken meta record', before, seen({ meta: 'invalid' }), 'trusted'],

@@ -1,7 +1,7 @@
 // Decides whether a store is the one that this cluster's programs know. Agents, sidecars and controllers use the same rule. Pure.
 // Guarantees: a store of another cluster, an emptied one, or one restored from an older state is not trusted until its epoch is raised
 // above the remembered one. An unreadable record is unknown, not absent: the remembered values stay valid. A cluster of a newer format is
-// not trusted, whatever its epoch.
+// not trusted, whatever its epoch, and neither is one whose restore is not confirmed.
 import type { ParsedEntry } from '#model/entry.ts';
 import type { ClusterMeta, StoreHistory } from '#model/generated.ts';
 import { formatVersion, isNewerFormat } from '#model/format.ts';
@@ -28,7 +28,7 @@ export interface StoreMemory {
 /** The current state of a store. */
 export interface StoreView {
   revision: number;
-  meta: Pick<ClusterMeta, 'uid' | 'epoch' | 'format'> | 'absent' | 'invalid';
+  meta: Pick<ClusterMeta, 'uid' | 'epoch' | 'format' | 'restore'> | 'absent' | 'invalid';
   history: StoreHistory | 'absent' | 'invalid';
   /** The node's own record, if the program is an agent. */
   node?: 'present' | 'absent' | 'invalid';
@@ -51,6 +51,9 @@ export function trustStore(before: StoreMemory | undefined, seen: StoreView): St
   const meta = seen.meta === 'invalid' ? (before ?? {}) : seen.meta;
   const newer = formatRefusal(meta.format);
   if (newer) return { trusted: false, memory: before && { ...before, format: newer.details.format }, refusal: newer };
+  const restore = seen.meta === 'invalid' ? undefined : seen.meta.restore;
+  if (restore?.confirmed === false)
+    return { trusted: false, memory: before, refusal: reasonOf('restore_unconfirmed', { backup_at: restore.backup_at }) };
   const epoch = meta.epoch ?? 0;
   const raised = before !== undefined && epoch > before.epoch;
   if (before && !raised) {

@@ -8,6 +8,7 @@ import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { nameOfStore } from '#plan/access/etcd-caveats.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
+import { backupProblems } from '#plan/recovery/backups.ts';
 import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { deniedCalls } from './denied-calls.ts';
 import { byId, idsOf, kindOf, recordsOf } from './entries.ts';
@@ -16,8 +17,8 @@ import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 /** The cluster at one revision of its store. */
 export interface StatusFacts {
   leader: string | undefined;
-  nowMs: number;
   revision: number;
+  nowMs: number;
   all: readonly ParsedEntry[];
   /** Keys below the cluster's prefix that belong to no record. */
   strays: string[];
@@ -133,6 +134,7 @@ function findingsOf(facts: StatusFacts): StatusFinding[] {
   const out = trustFindings(facts);
   if (access?.isFull)
     out.unshift(findingOf('store', explain('store_full', { problem: `${nameOfStore(access)} is out of space and accepts no writes` })));
+  for (const problem of backupProblems(recordsOf(all, 'controller'), facts.nowMs)) out.push(findingOf('cluster', explainReason(problem)));
   if (waiting > 0) out.push(findingOf('cluster', explain('machine_waiting', { machines: waiting })));
   for (const key of strays) out.push(findingOf(key, explain('unknown_key')));
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));

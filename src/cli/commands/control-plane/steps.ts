@@ -24,7 +24,7 @@ import type { InstallHost } from '#cli/commands/install/command.ts';
 import { outputOf } from '#cli/commands/install/facts.ts';
 import { requireRoot } from '#cli/commands/install/machine.ts';
 import type { StoreCa } from '#cli/commands/store/certificates.ts';
-import { withCluster } from '#cli/commands/store/client-config.ts';
+import { withTable } from '#cli/commands/store/client-config.ts';
 import type { Context } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
@@ -199,7 +199,7 @@ const controllerGroup = async (): Promise<number> => (await files.idsOf(files.co
 
 async function writeEndpoints(file: string, endpoints: string[]): Promise<void> {
   const { gid, mode } = await stat(file);
-  await diskFiles.write(file, withCluster((await diskFiles.read(file)) ?? '', { endpoints }), mode & 0o777, gid);
+  await diskFiles.write(file, withTable((await diskFiles.read(file)) ?? '', 'cluster', { endpoints }), mode & 0o777, gid);
 }
 
 const accessFiles = ({ clusterId }: Context): string[] =>

@@ -26,7 +26,7 @@ export async function findSudoUser({ SUDO_USER: name }: Environment): Promise<Su
 }
 
 /** No other work may run meanwhile: the ids belong to the whole process. */
-async function asUser<T>({ gid, uid }: SudoUser, act: () => Promise<T>): Promise<T> {
+export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act: () => Promise<T>): Promise<T> {
   const groups = process.getgroups?.() ?? [];
   process.setgroups?.([]);
   process.setegid?.(gid);

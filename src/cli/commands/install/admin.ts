@@ -3,13 +3,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { InstallHost } from './command.ts';
 
+/** Without a home, neither root's own configuration nor that of the user behind `sudo` is read. */
+export const adminEnvironment = { HOME: '/root', XDG_CONFIG_HOME: '/nonexistent' };
+
 /** Returns the output of a command with `-o json`, with any exit code. `config`: its configuration file; absent: the machine's. */
 export async function runAsAdmin<T>({ execute, terminal }: InstallHost, args: readonly string[], config?: string): Promise<T> {
   const printed = { out: '', err: '' };
   await execute({
     args: ['-o', 'json', ...args],
-    // Without a home, neither root's own configuration nor that of the user behind `sudo` is read.
-    env: { HOME: '/root', XDG_CONFIG_HOME: '/nonexistent', ...(config !== undefined && { PHOTONCLOUD_CONFIG: config }) },
+    env: { ...adminEnvironment, ...(config !== undefined && { PHOTONCLOUD_CONFIG: config }) },
     terminal: { ...terminal, interactive: false, out: (text) => void (printed.out += text), err: (text) => void (printed.err += text) },
   });
   if (printed.out === '') throw new PhotonError('process_failed', printed.err.trim());

@@ -1,6 +1,8 @@
 // Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All load on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
-import type { Terminal } from '#cli/context.ts';
+import { installPaths } from '#model/installation.ts';
+import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
+import type { Context, Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
 
 /** What these commands get from the program. */
@@ -8,6 +10,9 @@ export interface InstallHost {
   env: Environment;
   terminal: Terminal;
   signal: AbortSignal;
+  stdin: () => Promise<Uint8Array>;
+  /** Connects to a cluster. The caller must close its `store`. */
+  open: (flags: GlobalFlags, other: { env: Environment; terminal: Terminal }) => Promise<Context>;
   /** Gets the exit code. */
   ran: (code: number) => void;
   /** Runs another command line in this process. */
@@ -25,6 +30,8 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
       new Option('--environment <name>', 'determines the defaults of the mesh').choices(['dev', 'stg', 'prod', 'test']).default('prod'),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
+    .option('--restore <file>', 'restore the cluster of this backup, instead of creating one')
+    .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
     .action(async (options) => ran(await (await import('./install.ts')).install(host, { ...options, cluster: program.opts().cluster })));
   program
@@ -43,4 +50,18 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)
     .action(async ({ ingress }) => ran(await (await import('./machine.ts')).prepare(host, ingress)));
+  machine
+    .command('reconnect <ip>')
+    .description("point this machine's programs at the first machine of the cluster")
+    .option('--first', 'this is the first machine', false)
+    .action(async (ip, { first }) =>
+      ran(await (await import('./reconnect.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, first)),
+    );
+  machine
+    .command('save-backup-keys')
+    .description('save the public half of a new recovery key, from standard input')
+    .action(async () => {
+      const keys = parseBackupKeys(Buffer.from(await host.stdin()).toString(), 'standard input');
+      await (await import('#cli/commands/cluster/backup-file.ts')).saveBackupKeys(installPaths.ca, keys);
+    });
 }

@@ -7,13 +7,14 @@ import { join } from 'node:path';
 import { stringify } from 'smol-toml';
 import { sha256Hex } from '#model/digest.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { Node } from '#model/generated.ts';
+import type { ClusterMeta, Node } from '#model/generated.ts';
 import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers } from '#model/installation.ts';
 import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
 import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
+import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import type { Finding, Trouble } from '#plan/doctor/finding.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { describeChange, type InstallChange, type InstallRequest, planInstall } from '#plan/install/install.ts';
@@ -23,12 +24,14 @@ import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Release, startUnit } from '#platform/system/release.ts';
-import { Machine } from '#cli/commands/dev/processes.ts';
+import { endNewStore } from '#cli/commands/store/new-store.ts';
+import { createRecoveryKey, type OpenedBackup, recoveryKeyText, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
 import { insist, runAsAdmin } from './admin.ts';
 import type { InstallHost } from './command.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
+import { openBackup, restoreCluster } from './restore.ts';
 
 export interface InstallOptions {
   /** The id of a new cluster. */
@@ -37,6 +40,9 @@ export interface InstallOptions {
   ingress: boolean;
   environment: string;
   serviceRange?: string;
+  /** The file of a backup. */
+  restore?: string;
+  recoveryKeyFile?: string;
   dryRun: boolean;
 }
 
@@ -48,6 +54,7 @@ interface Installation extends InstallRequest {
   environment: string;
   endpoints: string[];
   user: SudoUser | undefined;
+  backup: OpenedBackup | undefined;
 }
 
 /** Becomes the store's directory once the cluster in it is complete. */
@@ -58,8 +65,10 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const release = await requireRelease();
   requireSystemd(release);
   requireRoot();
-  const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options)];
-  const run: Installation = { ...options, ...cluster, host, release, facts, user, isIngress: options.ingress };
+  const backup = options.restore === undefined ? undefined : await openBackup(host, options.restore, options.recoveryKeyFile);
+  const [facts, user, cluster] = [await readMachine(), await findSudoUser(host.env), await clusterOf(options, backup?.head.cluster_id)];
+  const backupAt = backup?.head.created_at;
+  const run: Installation = { ...options, ...cluster, host, release, facts, user, backup, backupAt, isIngress: options.ingress };
   const { changes, troubles } = planInstall(facts, await readClusterFiles(run), run);
   if (printTroubles(terminal, troubles)) {
     terminal.err('Nothing was changed.\n');
@@ -80,17 +89,25 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   return finish(run);
 }
 
-/** The cluster of this machine's settings, or else a new one. Throws `invalid_argument` if the flags contradict them, or are wrong. */
-async function clusterOf(options: InstallOptions): Promise<Pick<Installation, 'clusterId' | 'endpoints' | 'ip'>> {
+/** The cluster of a backup, else that of this machine's settings, else a new one. Throws `invalid_argument` if the flags contradict them, or are wrong. */
+async function clusterOf(
+  options: InstallOptions,
+  restoredId: string | undefined,
+): Promise<Pick<Installation, 'clusterId' | 'endpoints' | 'ip'>> {
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
   const file = existsSync(unfinishedStore) ? undefined : files.find((one) => existsSync(one));
   const known = file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
-  if (known?.cluster_id !== undefined && known.endpoints) {
+  const other = [known?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
+  if (restoredId !== undefined && other !== undefined)
+    throw new PhotonError('invalid_argument', `the backup is of the cluster ${restoredId}, not ${other}`, {
+      next: 'Omit --cluster, and use a machine that belongs to no other cluster',
+    });
+  if (restoredId === undefined && known?.cluster_id !== undefined && known.endpoints) {
     const { cluster_id: clusterId, endpoints } = known;
     const ip = new URL(endpoints[0] ?? '').hostname;
     if ((options.cluster ?? clusterId) === clusterId && (options.ip ?? ip) === ip) return { clusterId, endpoints, ip };
     throw new PhotonError('invalid_argument', `this machine belongs to the cluster ${clusterId} at ${ip}, and install keeps its settings`, {
-      next: 'Omit --cluster and --ip',
+      next: 'Omit --cluster and --ip. For a new address: photoncloud-ctl cluster reconnect --ip ADDRESS',
     });
   }
   const ip = options.ip ?? (await addressTowards(anywhere)) ?? '';
@@ -103,7 +120,7 @@ async function clusterOf(options: InstallOptions): Promise<Pick<Installation, 'c
       },
     );
   // One person may use several clusters, and keeps their files apart by their ids.
-  const clusterId = options.cluster ?? `cluster-${sha256Hex(await readMachineId()).slice(0, 4)}`;
+  const clusterId = restoredId ?? options.cluster ?? `cluster-${sha256Hex(await readMachineId()).slice(0, 4)}`;
   const meta = {
     cluster_id: clusterId,
     created_at: timestamp(0),
@@ -126,7 +143,9 @@ async function readClusterFiles({ clusterId, user }: Installation): Promise<Clus
   return {
     hasKeys: ca !== undefined || existsSync(installPaths.config),
     hasCa: ca !== undefined,
-    hasStore: existsSync(installPaths.store),
+    // systemd creates the directory again.
+    hasStore: (await diskFiles.list(installPaths.store)).length > 0,
+    hasRecoveryKey: existsSync(recoveryFileIn(installPaths.ca)),
     hasUnfinishedStore: existsSync(unfinishedStore),
     hasJoined: typeof dataDir === 'string' && (await isIdentity(pathsOf(dataDir).identity)),
     hasUsers: ownsCa && mayEnter !== 0 && (await outputOf('getent', 'passwd', ...unitUsers)) !== undefined,
@@ -144,6 +163,13 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   switch (change.change) {
     case 'create_cluster':
       return createCluster(run, change.serviceRange);
+    case 'restore_cluster':
+      return run.backup && restoreCluster(run.host, run.backup, { ip: run.ip, hasJoined: change.hasJoined });
+    case 'create_recovery_key': {
+      const { keys, recoveryKey } = await createRecoveryKey();
+      await saveBackupKeys(installPaths.ca, keys);
+      return run.host.terminal.out(recoveryKeyText(recoveryKey));
+    }
     case 'create_users':
       return createUsers();
     case 'write_settings':
@@ -166,9 +192,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
 async function createCluster({ clusterId, endpoints, environment, host }: Installation, serviceRange: string): Promise<void> {
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
-    const earlier = new Machine(unfinishedStore, host.signal);
-    await earlier.takeOver();
-    await earlier.end();
+    await endNewStore(unfinishedStore, host.signal);
     const isOfInit = (name: string): boolean => /^(ca|config\.toml|.*\.(key|crt))$/.test(name);
     for (const name of (await diskFiles.list(installPaths.settings)).filter(isOfInit))
       await diskFiles.remove(join(installPaths.settings, name));
@@ -196,7 +220,7 @@ export async function createUsers(): Promise<void> {
   await runProgram('chown', ['-R', '-h', `${controllerUser}:`, installPaths.ca]);
 }
 
-function settingsOf({ clusterId, endpoints, facts, ip }: Installation, program: UnitProgram): string {
+function settingsOf({ backup, clusterId, endpoints, facts, ip }: Installation, program: UnitProgram): string {
   const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
   const isInUse = facts.listeners.some(({ port }) => port === installPorts.controllerHealth);
@@ -204,6 +228,7 @@ function settingsOf({ clusterId, endpoints, facts, ip }: Installation, program: 
     state_dir: installPaths.controller,
     cluster: { cluster_id: clusterId, endpoints },
     api: { ca_dir: installPaths.ca, listen: `${ip}:${installPorts.controller}` },
+    ...(backup?.head.settings && { backup: backup.head.settings }),
     ...(isInUse && { health: { listen: `127.0.0.1:${installPorts.otherControllerHealth}` } }),
   })}`;
 }
@@ -229,10 +254,25 @@ async function joinOwnCluster({ host, ip, isIngress }: Installation): Promise<vo
   await runProgram(`${installPaths.current}/photoncloud-agent`, args, { env: { PHOTONCLOUD_JOIN_TOKEN: token }, signal: host.signal });
 }
 
+/** Whether a restore waits for its confirmation. */
+function isFrozen(host: InstallHost): Promise<boolean> {
+  return insist(host.signal, 'the store', async () => {
+    const [meta] = [await runAsAdmin<ClusterMeta | ClusterMeta[]>(host, ['get', 'cluster'])].flat();
+    return meta?.restore?.confirmed === false;
+  });
+}
+
 /** Waits until the node is active, and until `doctor` passes. */
 async function finish({ clusterId, host }: Installation): Promise<number> {
   const { signal, terminal } = host;
   terminal.err('checking the installation\n');
+  if (existsSync(installPaths.config) && (await isFrozen(host))) {
+    terminal.out(`
+The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, and nothing is started or stopped. Next:
+  photoncloud-ctl cluster reconnect   point the nodes at this machine over SSH, and compare them with the backup
+`);
+    return exitCodes.done;
+  }
   if (existsSync(installPaths.config))
     await insist(
       signal,

@@ -33,6 +33,7 @@ export class StoreCa {
   readonly #clusterId: string;
   readonly #now: number;
   #record: CertificateAuthorities | undefined;
+  #known: Authorities | undefined;
 
   private constructor(generations: readonly Authorities[], clusterId: string, now: number) {
     this.#generations = generations;
@@ -54,6 +55,11 @@ export class StoreCa {
   /** Sets the CA record of the store. Until then, all generations in the directory count as current. */
   learn(record: CertificateAuthorities | undefined): void {
     this.#record = record;
+  }
+
+  /** Without the CA record, signs with the issuer of this certificate: during a rotation, nodes may not trust the newest CA yet. */
+  signLike(certPem: string): void {
+    this.#known = this.#generations.find(({ issuing }) => certPem.includes(issuing.certPem));
   }
 
   /** CAs that sign now or next: etcd must accept certificates of all of them. */
@@ -119,7 +125,7 @@ export class StoreCa {
 
   #signing(): Authorities {
     const signing = this.#record && signingCa(this.#record);
-    const found = this.#generations.find(({ issuing }) => issuing.caId === signing?.ca_id) ?? this.#generations.at(-1);
+    const found = this.#generations.find(({ issuing }) => issuing.caId === signing?.ca_id) ?? this.#known ?? this.#generations.at(-1);
     if (!found) throw new PhotonError('internal', 'the CA has no generations');
     return found;
   }

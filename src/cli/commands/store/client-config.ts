@@ -39,38 +39,38 @@ export async function saveCredentials(configFile: string, { clusterId, endpoints
     password_file: undefined,
   };
   const before = (await diskFiles.read(configFile)) ?? '';
-  const isOurs = [undefined, clusterId].includes(clusterIn(before)['cluster_id'] as string | undefined);
+  const isOurs = [undefined, clusterId].includes(tableIn(before, 'cluster')['cluster_id'] as string | undefined);
   const [file, text] = isOurs ? [configFile, before] : [beside(`${clusterId}.toml`), ''];
-  await diskFiles.write(file, withCluster(text, named), 0o600);
+  await diskFiles.write(file, withTable(text, 'cluster', named), 0o600);
   return file;
 }
 
-function clusterIn(text: string): Record<string, unknown> {
-  return (parse(text)['cluster'] ?? {}) as Record<string, unknown>;
+function tableIn(text: string, table: string): Record<string, unknown> {
+  return (parse(text)[table] ?? {}) as Record<string, unknown>;
 }
 
-/** Sets fields in `[cluster]`. Replaces single lines, so that the rest of the text stays as it is. */
-export function withCluster(text: string, named: Named): string {
+/** Sets fields in a table; undefined removes a field. Replaces single lines, so that the rest of the text stays as it is. */
+export function withTable(text: string, table: string, named: Record<string, unknown>): string {
   const fields = Object.entries(named).filter(([, value]) => value !== undefined);
-  const desired = { ...clusterIn(text), ...named };
+  const desired = { ...tableIn(text, table), ...named };
   const lines = text === '' ? [] : text.replace(/\n$/, '').split('\n');
-  const found = lines.findIndex((line) => /^\s*\[cluster\]/.test(line));
-  if (found < 0) lines.push(...(lines.length > 0 ? [''] : []), '[cluster]');
+  const found = lines.findIndex((line) => line.trimStart().startsWith(`[${table}]`));
+  if (found < 0) lines.push(...(lines.length > 0 ? [''] : []), `[${table}]`);
   const from = (found < 0 ? lines.length - 1 : found) + 1;
   const length = lines.slice(from).findIndex((line) => /^\s*\[/.test(line));
   const section = lines.splice(from, length < 0 ? lines.length : length);
   const kept = section.filter((line) => !Object.keys(named).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''));
   lines.splice(from, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...kept);
   const next = `${lines.join('\n')}\n`;
-  if (isSame(next, desired)) return next;
+  if (isSame(next, table, desired)) return next;
   // Editing lines failed, for example because a list spans several lines: writes the whole file again.
-  return stringify({ ...parse(text), cluster: Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)) });
+  return stringify({ ...parse(text), [table]: Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)) });
 }
 
-function isSame(text: string, desired: object): boolean {
+function isSame(text: string, table: string, desired: object): boolean {
   try {
     return isDeepStrictEqual(
-      { ...clusterIn(text) },
+      { ...tableIn(text, table) },
       Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)),
     );
   } catch {

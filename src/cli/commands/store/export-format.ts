@@ -91,29 +91,36 @@ function onDisk(path: string, thrown: unknown): unknown {
   return thrown instanceof Error && 'syscall' in thrown ? fileError(path, thrown) : thrown;
 }
 
-export async function writeFileExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
-  const temporary = `${path}.part`;
-  const summing = new Summing();
+/** The lines of an export in one file. `summing` gets the items. */
+export async function* exportLines(facts: ExportFacts, items: AsyncIterable<Item>, summing: Summing): AsyncGenerator<string> {
   const spell = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
-  async function* lines(): AsyncGenerator<string> {
-    yield spell({ photoncloud_export: formatVersion, ...facts });
-    for await (const item of items) {
-      summing.add(item);
-      yield spell(lineOf(item));
-    }
-    yield spell(summing.sum());
+  yield spell({ photoncloud_export: formatVersion, ...facts });
+  for await (const item of items) {
+    summing.add(item);
+    yield spell(lineOf(item));
   }
+  yield spell(summing.sum());
+}
+
+export async function writeFileExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
+  const summing = new Summing();
+  await writeWhole(path, exportLines(facts, items, summing));
+  return summing.sum();
+}
+
+/** Writes a file that only its owner can read, completely or not at all. */
+export async function writeWhole(path: string, chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array | string>): Promise<void> {
+  const temporary = `${path}.part`;
   try {
     // Other users may have read access to the file of an interrupted export.
     await rm(temporary, { force: true });
-    await pipeline(lines, createWriteStream(temporary, { mode: 0o600, flush: true, flags: 'wx' }));
+    await pipeline(chunks, createWriteStream(temporary, { mode: 0o600, flush: true, flags: 'wx' }));
     await rename(temporary, path);
   } catch (thrown) {
     // The file may not exist.
     await rm(temporary, { force: true }).catch(() => undefined);
     throw onDisk(path, thrown);
   }
-  return summing.sum();
 }
 
 /** Splits at line feeds only: readline also splits at U+2028, which JSON does not escape. */

@@ -10,7 +10,15 @@ import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/copy.ts';
 import type { StoreContext } from '#cli/context.ts';
-import { isDirectory, readAccess, readDirectoryExport, readFileExport, writeDirectoryExport, writeFileExport } from './export-format.ts';
+import {
+  type ExportFacts,
+  isDirectory,
+  readAccess,
+  readDirectoryExport,
+  readFileExport,
+  writeDirectoryExport,
+  writeFileExport,
+} from './export-format.ts';
 import { printResult } from '#cli/output/result.ts';
 import { restoreUsers, saveUsers } from './restore-users.ts';
 import { count } from '#model/count.ts';
@@ -56,19 +64,28 @@ function printSummary(context: StoreContext, what: string, sum: Sum, more: Trans
   return exitCodes.done;
 }
 
-export async function exportStore(context: StoreContext, path: string): Promise<number> {
-  const source = new Transfer(context.connection);
+/** Calls `write` with the users and all keys of one revision. */
+export async function readStore<T>(
+  connection: StoreOptions,
+  write: (facts: ExportFacts, items: AsyncIterable<Item>) => Promise<T>,
+): Promise<{ written: T; summary: TransferSummary }> {
+  const source = new Transfer(connection);
   try {
     const seen = { leased: 0, revision: 0 };
-    const write = (await isDirectory(path)) ? writeDirectoryExport : writeFileExport;
     const first = await source.revision();
-    const users = await saveUsers(context.connection);
+    const users = await saveUsers(connection);
     const access = users !== undefined && users !== 'denied' && { access: users };
-    const sum = await write(path, { revision: first, ...access }, itemsOf(source, seen, first));
-    return printSummary(context, `written to ${path}`, sum, { ...seen, ...(users && { rights: access ? 'saved' : 'denied' }) });
+    const written = await write({ revision: first, ...access }, itemsOf(source, seen, first));
+    return { written, summary: { ...seen, ...(users && { rights: access ? 'saved' : 'denied' }) } };
   } finally {
     source.close();
   }
+}
+
+export async function exportStore(context: StoreContext, path: string): Promise<number> {
+  const write = (await isDirectory(path)) ? writeDirectoryExport : writeFileExport;
+  const { summary, written } = await readStore(context.connection, (facts, items) => write(path, facts, items));
+  return printSummary(context, `written to ${path}`, written, summary);
 }
 
 export async function importStore(context: StoreContext, path: string, force: boolean): Promise<number> {

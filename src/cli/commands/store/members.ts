@@ -1,4 +1,5 @@
 // Checks the members of etcd for `store secure`, and provides the files and flags that each member needs.
+import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { diskFiles } from '#platform/system/files.ts';
@@ -53,18 +54,21 @@ export function lacksOf({ anonymous, known }: Member, storeCa: StoreCa): string[
   ];
 }
 
-/**
- * Writes the files of a host into `dir`, readable by their owner, and by `group`. Replaces its certificate only if it is missing, expires
- * soon, or is not from the signing CA.
- */
+/** Writes the files of a host into `dir`, readable by their owner, and by `group`. */
 export async function writeMemberFiles(dir: string, host: string, storeCa: StoreCa, group?: number): Promise<void> {
+  await diskFiles.write(join(dir, storeFiles.ca), storeCa.roots(), modeFor(group), group);
+  await writeMemberCertificate(dir, host, storeCa, group);
+}
+
+const modeFor = (group: number | undefined): number => (group === undefined ? 0o600 : 0o640);
+
+/** Replaces the certificate only if it is missing, expires soon, is for another address, or is not from the signing CA. */
+export async function writeMemberCertificate(dir: string, host: string, storeCa: StoreCa, group?: number): Promise<void> {
   const place = (name: string): string => join(dir, name);
-  const write = (name: string, text: string): Promise<void> =>
-    diskFiles.write(place(name), text, group === undefined ? 0o600 : 0o640, group);
-  await write(storeFiles.ca, storeCa.roots());
+  const write = (name: string, text: string): Promise<void> => diskFiles.write(place(name), text, modeFor(group), group);
   const [cert, key] = await Promise.all([diskFiles.read(place(storeFiles.cert)), diskFiles.read(place(storeFiles.key))]);
   // The files that the operator has already copied are still valid.
-  if (cert !== undefined && key !== undefined && storeCa.isFresh(cert)) return;
+  if (cert !== undefined && key !== undefined && storeCa.isFresh(cert) && (!isIP(host) || new X509Certificate(cert).checkIP(host))) return;
   const issued = storeCa.member(host);
   await write(storeFiles.key, issued.key);
   await write(storeFiles.cert, issued.cert);

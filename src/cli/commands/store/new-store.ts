@@ -34,6 +34,13 @@ export async function withNewStore<T>(context: Context, source: CaSource, dir: s
   }
 }
 
+/** Ends the store that a killed command has left in this directory. */
+export async function endNewStore(dir: string, signal: AbortSignal): Promise<void> {
+  const earlier = new Machine(dir, signal);
+  await earlier.takeOver();
+  await earlier.end();
+}
+
 async function writeFiles(dir: string, hostname: string, storeCa: StoreCa): Promise<void> {
   const tls = join(dir, storeFilesDir);
   const isOurs = (await diskFiles.read(join(tls, storeFiles.ca))) === storeCa.roots();

@@ -1,8 +1,9 @@
 // Decides which revoked certificates of this node are replaced, and when. Pure.
 // Guarantees: a single revoked certificate is replaced at once. If many are revoked together, their owners spread their requests. A
 // certificate revoked without reissue is not requested again.
-import type { RevokedCertificate } from '#model/generated.ts';
-import type { CertificateView, RevokedView } from '#plan/node/snapshot.ts';
+import type { ClusterMeta, RevokedCertificate } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import type { CertificateView, IssuerView, RevokedView, SupersededView } from '#plan/node/snapshot.ts';
 
 /** Per revoked certificate. Controllers sign faster than this. */
 const spreadMs = 5;
@@ -32,5 +33,18 @@ export function isReplaceDue(certificate: CertificateView, monotonicMs: number):
 
 /** The reason of the action that replaces a certificate. */
 export function whyReplaced({ revoked, superseded }: CertificateView): string {
-  return revoked ? `its certificate is revoked: ${revoked.reason}` : `the cluster has a new signing CA: ${superseded?.by ?? ''}`;
+  if (revoked) return `its certificate is revoked: ${revoked.reason}`;
+  return superseded?.by === undefined
+    ? 'the restored store does not know its certificate'
+    : `the cluster has a new signing CA: ${superseded.by}`;
+}
+
+/** Between the clocks of controllers. */
+const skewMs = 60_000;
+
+/** Marks a certificate that was issued after the backup: without a record, it could not be revoked, and would not identify its agent. */
+export function unrecordedView(restore: ClusterMeta['restore'], issuer: IssuerView | undefined): SupersededView | undefined {
+  if (!restore || !issuer || issuer.atMs < (parseTimestamp(restore.backup_at) ?? 0) - skewMs) return undefined;
+  // Certificates have whole seconds.
+  return issuer.atMs <= (parseTimestamp(restore.restored_at) ?? 0) - 1000 ? { replaceAtMs: 0, isTrusted: true } : undefined;
 }

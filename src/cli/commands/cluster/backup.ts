@@ -1,0 +1,128 @@
+// cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller, as root.
+// Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import { formatVersion } from '#model/format.ts';
+import type { Controller, Node } from '#model/generated.ts';
+import { installPaths, unitPrograms } from '#model/installation.ts';
+import { timestamp } from '#model/time.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { loadAuthorities } from '#pki/ca/authority.ts';
+import { backupKeysText, readBackupKeys } from '#pki/ca/recovery-file.ts';
+import { writePrivateKey } from '#pki/x509/keys.ts';
+import { backupName } from '#plan/recovery/backups.ts';
+import { readTable } from '#platform/config.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { readMachineId } from '#platform/system/machine-id.ts';
+import { Summing } from '#store/copy.ts';
+import { verifiedNodes } from '#cli/commands/control-plane/machines.ts';
+import { asAdministrator } from '#cli/commands/store/admin.ts';
+import type { CaSource } from '#cli/commands/store/certificates.ts';
+import { exportLines, writeWhole } from '#cli/commands/store/export-format.ts';
+import { readStore } from '#cli/commands/store/export-import.ts';
+import type { Context } from '#cli/context.ts';
+import { openNodeShell } from '#cli/machines/destinations.ts';
+import { quote, type RootShell } from '#cli/machines/shell.ts';
+import type { Environment } from '#cli/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys, writeBackupFile } from './backup-file.ts';
+
+export interface CaPlace {
+  /** Absent: on the machines of the controllers. */
+  ca: CaSource | undefined;
+  sshUser?: string;
+  env: Environment;
+}
+
+export async function backUp(context: Context, named: string | undefined, place: CaPlace): Promise<number> {
+  const file = named ?? backupName(context.clusterId, context.clock.now());
+  await (place.ca ? writeBackup(context, file, place.ca) : fetchBackup(context, file, place));
+  printResult(context, { file }, () => context.terminal.out(`wrote ${file}: the store and the CA, encrypted for the recovery key\n`));
+  return exitCodes.done;
+}
+
+async function writeBackup(context: Context, file: string, ca: CaSource): Promise<void> {
+  const generations = await loadAuthorities(ca.dir, ca.passphrase);
+  const keys = await readBackupKeys(ca.dir);
+  if (!keys)
+    throw new PhotonError('not_found', 'this cluster has no recovery key', { next: 'Create one: photoncloud-ctl cluster recovery-key' });
+  // A controller that was installed by hand has its settings elsewhere.
+  const settings = await readTable(unitPrograms['photoncloud-controller'].settings).then(
+    (table) => table['backup'] as object | undefined,
+    () => undefined,
+  );
+  const head: BackupHead = {
+    photoncloud_backup: formatVersion,
+    cluster_id: context.clusterId,
+    created_at: timestamp(context.clock.now()),
+    machine_id: await readMachineId(),
+    authorities: generations.map(({ issuing, root }) => ({
+      root: root.certPem,
+      issuing: issuing.certPem,
+      key: writePrivateKey(issuing.key),
+    })),
+    ...(settings && { settings }),
+  };
+  await asAdministrator(context, ca, async ({ admin }) => {
+    if (!admin)
+      throw new PhotonError('store_unreachable', 'the store does not answer, or accepts no certificate of this CA', {
+        where: context.endpoints.join(', '),
+        next: 'Run photoncloud-ctl doctor store',
+      });
+    await readStore(admin.connection, (facts, items) => writeBackupFile(file, keys, head, exportLines(facts, items, new Summing())));
+  });
+}
+
+/** The nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */
+async function controllerNodes(context: Context): Promise<[Node, ...Node[]]> {
+  const apis = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined)?.api ?? []);
+  const nodes: Node[] = [];
+  for (const node of await verifiedNodes(context))
+    if (apis.some((api) => new URL(api).hostname === node.ip)) nodes[(await isOwnAddress(node.ip)) ? 'unshift' : 'push'](node);
+  const [first, ...others] = nodes;
+  if (first) return [first, ...others];
+  throw new PhotonError('not_found', 'no node runs a controller', {
+    next: `Run the command as root on a machine with the CA directory, with --ca-dir ${installPaths.ca}`,
+  });
+}
+
+async function fetchBackup(context: Context, file: string, { env, sshUser }: CaPlace): Promise<void> {
+  const [node] = await controllerNodes(context);
+  const shell = await openNodeShell({ ...context, env }, node, sshUser);
+  try {
+    context.terminal.err(`reading the store on node/${node.node_id}\n`);
+    const flags = [
+      '--config',
+      '/dev/null',
+      '--cluster',
+      context.clusterId,
+      '--endpoints',
+      context.endpoints.join(),
+      '--ca-dir',
+      installPaths.ca,
+    ];
+    const output = await shell.run(`set -e; dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT
+      photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} >/dev/null; echo; base64 -w0 "$dir/backup"`);
+    // A login script may print lines first.
+    await writeWhole(file, [Buffer.from(output.slice(output.lastIndexOf('\n') + 1), 'base64')]);
+  } finally {
+    await shell.close();
+  }
+}
+
+export async function replaceRecoveryKey(context: Context, { ca, env, sshUser }: CaPlace): Promise<number> {
+  const { keys, recoveryKey } = await createRecoveryKey();
+  const shells: RootShell[] = [];
+  try {
+    if (ca) await saveBackupKeys(ca.dir, keys);
+    else for (const node of await controllerNodes(context)) shells.push(await openNodeShell({ ...context, env }, node, sshUser));
+    // First, because one controller may get the key although the next one fails.
+    printResult(context, { recovery_key: recoveryKey, recipient: keys.recipient }, () =>
+      context.terminal.out(recoveryKeyText(recoveryKey)),
+    );
+    for (const shell of shells) await shell.run('photoncloud-ctl machine save-backup-keys', backupKeysText(keys));
+  } finally {
+    await Promise.all(shells.map((shell) => shell.close()));
+  }
+  context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
+  return exitCodes.done;
+}

@@ -1,0 +1,107 @@
+// cluster reconnect: points the first machine's programs, then all nodes, at its address.
+// Guarantees: stops no app. One failed node does not stop the others, and the command can be repeated.
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { confirmRestore, readRestore, setNodeAddress } from '#ops/restore.ts';
+import { clientUrl } from '#plan/install/control-plane.ts';
+import { type NodeState, readNodeState, restoreRisks } from '#plan/recovery/restore.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { changeSettings } from '#cli/commands/install/settings.ts';
+import type { Context } from '#cli/context.ts';
+import { openNodeShell } from '#cli/machines/destinations.ts';
+import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
+import type { Environment } from '#cli/options.ts';
+import { printResult } from '#cli/output/result.ts';
+import { visible } from '#cli/output/table.ts';
+
+interface ReconnectOptions {
+  ip?: string;
+  sshUser?: string;
+  env: Environment;
+}
+
+/** A machine to reconnect. `nodeId`: absent if the store does not know it. */
+interface Target {
+  name: string;
+  nodeId?: string;
+  open: () => Promise<RootShell>;
+}
+
+export async function reconnect(before: Context, hosts: readonly string[], options: ReconnectOptions): Promise<number> {
+  for (const host of hosts) checkDestination(host);
+  const { clusterId, configFile, connection, terminal } = before;
+  const ip = options.ip ?? new URL(before.endpoints[0] ?? '').hostname;
+  const destination = (await isOwnAddress(ip)) ? undefined : [options.sshUser, ip].filter(Boolean).join('@');
+  terminal.err(`connecting the first machine's programs at ${ip}\n`);
+  const first = await runStep(await openShell(before, destination), clusterId, `${ip} --first`);
+  const endpoints = [clientUrl(ip)];
+  const context = before.over({ ...connection, endpoints });
+  try {
+    // This also shows that the person's certificate works there.
+    await setNodeAddress(context, { node: first.node_id, ip });
+    await changeSettings(configFile, clusterId, { cluster: { endpoints } });
+    return await reconnectNodes(context, hosts, { ...options, ip, first });
+  } finally {
+    await context.audit.close();
+    await context.store.close();
+  }
+}
+
+/** Closes the shell. */
+async function runStep(shell: RootShell, clusterId: string, args: string): Promise<NodeState> {
+  try {
+    const state = readNodeState(await shell.run(`photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`));
+    if (state) return state;
+    throw new PhotonError('process_failed', 'its answer is invalid', { where: shell.name });
+  } finally {
+    await shell.close();
+  }
+}
+
+async function reconnectNodes(
+  context: Context,
+  hosts: readonly string[],
+  { env, first, ip, sshUser }: ReconnectOptions & { ip: string; first: NodeState },
+): Promise<number> {
+  const { restore, ...restored } = await readRestore(context);
+  const others = restored.nodes.filter(({ node_id: id }) => id !== first.node_id);
+  const targets: Target[] = [
+    ...others.map((node) => ({
+      name: `node/${node.node_id}`,
+      nodeId: node.node_id,
+      open: () => openNodeShell({ ...context, env }, node, sshUser),
+    })),
+    ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),
+  ];
+  const [states, failed] = [[first], [] as string[]];
+  for (const [at, { name, nodeId, open }] of targets.entries()) {
+    const say = (text: string): void => context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);
+    try {
+      const state = await runStep(await open(), context.clusterId, ip);
+      // A machine must not answer for another node.
+      if (nodeId === undefined && restored.nodes.some(({ node_id: id }) => id === state.node_id))
+        throw new PhotonError('conflict', `it claims to be node/${state.node_id}, which the cluster knows`, { next: 'Omit this host' });
+      states.push({ ...state, node_id: nodeId ?? state.node_id });
+      say(`uses ${ip}`);
+    } catch (thrown) {
+      if (context.signal.aborted) throw thrown;
+      const isLost = nodeId !== undefined && nodeId === restore?.node_id;
+      if (!isLost) failed.push(name);
+      say(isLost ? `not reached. If it is lost: photoncloud-ctl node delete ${nodeId} --force` : asPhotonError(thrown).explain());
+    }
+  }
+  const risks = restore ? restoreRisks(restored, restore, states) : [];
+  const isFrozen = restore !== undefined && risks.length + failed.length > 0;
+  if (restore && !isFrozen) await confirmRestore(context);
+  printResult(context, { nodes: states.map(({ node_id: id }) => id), failed, frozen: isFrozen, risks }, () => {
+    context.terminal.out(states.map(({ node_id: id }) => `node/${id} uses ${ip}\n`).join(''));
+    if (restore) context.terminal.out(isFrozen ? frozenText(risks) : 'The nodes run only what the backup knows: the cluster continues.\n');
+  });
+  if (failed.length === 0) return exitCodes.done;
+  context.terminal.err(`Could not reconnect ${failed.join(', ')}. To continue, run the same command again.\n`);
+  return exitCodes.failed;
+}
+
+const frozenText = (risks: readonly string[]): string => `
+The cluster stays frozen, and its apps continue:
+${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/backup.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
+`;

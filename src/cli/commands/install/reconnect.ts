@@ -1,0 +1,104 @@
+// machine reconnect: points the programs of this machine at the address of the cluster's first machine.
+// Guarantees: changes nothing on a machine of another cluster, stops no app, and deletes no store.
+import { existsSync } from 'node:fs';
+import { rename, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import { etcdPaths, installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
+import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import { clientUrl } from '#plan/install/control-plane.ts';
+import type { DesiredState } from '#plan/node/memory.ts';
+import type { NodeState } from '#plan/recovery/restore.ts';
+import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
+import { type ClusterSection, readTable } from '#platform/config.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { removeUnit, startUnit } from '#platform/system/release.ts';
+import { testHandshake } from '#store/etcd/tls-handshake.ts';
+import { StoreCa } from '#cli/commands/store/certificates.ts';
+import { writeMemberCertificate } from '#cli/commands/store/members.ts';
+import { asUser } from './access.ts';
+import type { InstallHost } from './command.ts';
+import { changeSettings } from './settings.ts';
+
+const [store, etcd, controller, agent] = [
+  'photoncloud-chainfire',
+  'photoncloud-etcd',
+  'photoncloud-controller',
+  'photoncloud-agent',
+] as const;
+const isConfigured = (program: UnitProgram): boolean => existsSync(unitPrograms[program].settings);
+
+/** Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. */
+export async function reconnectMachine({ terminal }: InstallHost, clusterId: string, ip: string, isFirst: boolean): Promise<number> {
+  const { cluster, data_dir: dataDir, node } = await readTable(defaultConfigFile);
+  if ((cluster as ClusterSection).cluster_id !== clusterId)
+    throw new PhotonError('invalid_argument', `this machine is no node of the cluster ${clusterId}`);
+  const paths = pathsOf(String(dataDir));
+  await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
+  await pointSettings(clusterId, ip, isFirst);
+  // Always: a previous run may have ended after it changed the files.
+  for (const program of unitProgramNames.filter(isConfigured)) await startUnit(program, 'restart');
+  const state: NodeState = { node_id: (node as { node_id: string }).node_id, workloads: await readWorkloads(paths) };
+  terminal.out(`${JSON.stringify(state)}\n`);
+  return exitCodes.done;
+}
+
+/** Gives the store a certificate for this address. */
+async function moveStore(clusterId: string, ip: string): Promise<void> {
+  if (!isConfigured(store))
+    throw new PhotonError('unsupported', 'this machine does not run the embedded store', {
+      next: 'Name the first machine with --ip. With etcd, replace the member: docs/control-plane.md',
+    });
+  if (!(await isOwnAddress(ip))) throw new PhotonError('invalid_argument', `${ip} is no address of this machine`);
+  const tls = join(installPaths.store, storeFilesDir);
+  const storeCa = await StoreCa.open({ dir: installPaths.ca, passphrase: undefined }, clusterId, Date.now());
+  await asUser(await stat(installPaths.store), async () => {
+    storeCa.signLike((await diskFiles.read(join(tls, storeFiles.cert))) ?? '');
+    await writeMemberCertificate(tls, ip, storeCa);
+  });
+}
+
+/** The first machine has the only store. One on this machine is from before the restore, and must not serve nodes again. */
+async function leaveControlPlane(ip: string): Promise<void> {
+  if ((await isOwnAddress(ip)) || (await testHandshake(clientUrl(ip), {})).answer !== 'refused')
+    throw new PhotonError('store_unreachable', `this machine reaches no store of another machine at ${clientUrl(ip)}`, {
+      next: 'Check the address and the firewalls',
+    });
+  if (!isConfigured(store) && !isConfigured(etcd)) return;
+  const programs = [controller, etcd, store];
+  for (const program of programs) await removeUnit(program);
+  for (const path of [installPaths.store, etcdPaths.data, ...programs.map((program) => unitPrograms[program].settings)])
+    await setAside(path);
+}
+
+/** Renames a file or a directory, if it exists. `uninstall --purge` still finds it. */
+export async function setAside(path: string): Promise<void> {
+  if (existsSync(path)) await rename(path, `${path}.before-restore-${Math.floor(Date.now() / 1000)}`);
+}
+
+/** Names the address in all settings of this machine. Restarts nothing. */
+export async function pointSettings(clusterId: string, ip: string, isFirst: boolean): Promise<void> {
+  const [cluster, api] = [{ endpoints: [clientUrl(ip)] }, `${ip}:${installPorts.controller}`];
+  const flags = await diskFiles.read(unitPrograms[store].settings);
+  if (flags !== undefined) {
+    const pointed = flags.replace(/(--listen-client-urls?[ =])https:\/\/[^\s,"']+/, `$1${clientUrl(ip)}`);
+    await diskFiles.write(unitPrograms[store].settings, pointed, 0o644);
+  }
+  await changeSettings(unitPrograms[controller].settings, clusterId, { cluster, ...(isFirst && { api: { listen: api } }) });
+  await changeSettings(installPaths.config, clusterId, { cluster });
+  if (!isConfigured(agent)) return;
+  await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });
+  // The agent prefers the addresses that it has learned.
+  const paths = pathsOf(String((await readTable(defaultConfigFile))['data_dir']));
+  for (const file of [paths.storePlace, paths.controllers]) await diskFiles.remove(file);
+}
+
+/** What the agent runs, by its last desired state. Throws if that is unreadable. */
+async function readWorkloads(paths: AgentPaths): Promise<NodeState['workloads']> {
+  const text = await diskFiles.read(paths.desired);
+  const assignments = text === undefined ? [] : (JSON.parse(text) as { desired: DesiredState }).desired.assignments;
+  return assignments
+    .filter(({ desired }) => desired === 'running')
+    .map(({ instance_id, revision, service }) => ({ service, instance_id, ...(revision !== undefined && { revision }) }));
+}

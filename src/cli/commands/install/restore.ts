@@ -1,0 +1,114 @@
+// install --restore: creates the CA and the store of this machine from a backup.
+// Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import { installPaths, installPorts } from '#model/installation.ts';
+import { timestamp } from '#model/time.ts';
+import { changeRecord } from '#ops/records/change.ts';
+import { readRestore } from '#ops/restore.ts';
+import { saveAuthorities } from '#pki/ca/authority.ts';
+import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
+import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
+import { atAddress, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
+import { storeFilesDir } from '#plan/store/store-tls.ts';
+import { diskFiles, fileError } from '#platform/system/files.ts';
+import { readMachineId } from '#platform/system/machine-id.ts';
+import { systemctl } from '#platform/system/systemd.ts';
+import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
+import { asAdministrator, renewOperatorCredentials } from '#cli/commands/store/admin.ts';
+import { importStore } from '#cli/commands/store/export-import.ts';
+import { writeMemberFiles } from '#cli/commands/store/members.ts';
+import { endNewStore, withNewStore } from '#cli/commands/store/new-store.ts';
+import type { Context } from '#cli/context.ts';
+import { adminEnvironment } from './admin.ts';
+import type { InstallHost } from './command.ts';
+import { enabledPrograms } from './facts.ts';
+import { pointSettings, setAside } from './reconnect.ts';
+
+/** Becomes the store's directory once it is complete. */
+const restoring = `${installPaths.store}.restoring`;
+const ca = { dir: installPaths.ca, passphrase: undefined };
+
+/** Takes the recovery key from the file, else from the person, else from standard input. Writes nothing. Throws `invalid_argument`. */
+export async function openBackup({ stdin, terminal }: InstallHost, file: string, keyFile: string | undefined): Promise<OpenedBackup> {
+  if (keyFile === undefined)
+    return openBackupFile(file, (await terminal.ask?.('recovery key: ', true)) ?? Buffer.from(await stdin()).toString());
+  const text = await readFile(keyFile, 'utf8').catch((thrown: unknown) => {
+    // The argument may be the key itself.
+    throw fileError('--recovery-key-file', { code: (thrown as NodeJS.ErrnoException).code });
+  });
+  return openBackupFile(file, text);
+}
+
+/** `hasJoined`: this machine is a node already, and may run apps. */
+export async function restoreCluster(host: InstallHost, backup: OpenedBackup, machine: { ip: string; hasJoined: boolean }): Promise<void> {
+  const { head, keys } = backup;
+  for (const program of await enabledPrograms()) await systemctl('stop', program);
+  await saveCa(head);
+  // This machine's own key may be newer.
+  if (!existsSync(recoveryFileIn(ca.dir))) await saveBackupKeys(ca.dir, keys);
+  if (existsSync(restoring)) await endNewStore(restoring, host.signal);
+  await rm(restoring, { recursive: true, force: true });
+  const flags = { config: '/dev/null', cluster: head.cluster_id, endpoints: `https://127.0.0.1:${installPorts.store}`, timeout: '3m' };
+  const opened = await host.open(flags, { env: adminEnvironment, terminal: { ...host.terminal, out: () => undefined } });
+  const context = { ...opened, configFile: installPaths.config };
+  try {
+    await withNewStore(context, ca, restoring, () => fillStore(context, backup, machine));
+  } finally {
+    await context.store.close();
+  }
+  await pointSettings(head.cluster_id, machine.ip, true);
+  await setAside(installPaths.store);
+  await rename(restoring, installPaths.store);
+}
+
+async function saveCa({ authorities, cluster_id: clusterId }: BackupHead): Promise<void> {
+  const read = (certPem: string) => {
+    const certificate = new X509Certificate(certPem);
+    return { certPem, certificate, caId: caIdOf(certificate.publicKey) };
+  };
+  for (const one of authorities) {
+    const issuing = { ...read(one.issuing), key: readPrivateKey(one.key) };
+    if (!existsSync(join(ca.dir, issuing.caId))) await saveAuthorities(ca.dir, { clusterId, root: read(one.root), issuing });
+  }
+}
+
+async function fillStore(context: Context, { head, store }: OpenedBackup, machine: { ip: string; hasJoined: boolean }): Promise<void> {
+  const withAdmin = (act: (admin: Context) => Promise<unknown>): Promise<unknown> =>
+    asAdministrator(context, ca, ({ admin }) => {
+      if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
+      return act(admin);
+    });
+  const file = join(restoring, 'export.jsonl');
+  await writeFile(file, store, { mode: 0o600 });
+  await withAdmin(async (admin) => {
+    await importStore(admin, file, false);
+    await markRestored(admin, head, machine);
+  });
+  await diskFiles.remove(file);
+  // Only now the store says which generation of the CA the nodes trust.
+  await asAdministrator(context, ca, async (administrator) => {
+    await renewOperatorCredentials(context, administrator);
+    await writeMemberFiles(join(restoring, storeFilesDir), machine.ip, administrator.storeCa);
+  });
+}
+
+async function markRestored(admin: Context, head: BackupHead, { hasJoined, ip }: { ip: string; hasJoined: boolean }): Promise<void> {
+  const [restored, machineId] = [await readRestore(admin), await readMachineId()];
+  const lostId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
+  const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, lostId);
+  // `install` then joins as this node.
+  if (own) await changeRecord(admin, 'node', [own.node_id], (node) => ({ ...atAddress(node, ip), machine_id: machineId }));
+  const restore: Restore = {
+    backup_at: head.created_at,
+    restored_at: timestamp(admin.clock.now()),
+    ...(lostId !== undefined && { node_id: lostId }),
+    confirmed: false,
+  };
+  restore.confirmed = !hasJoined && restoreRisks(restored, restore, []).length === 0;
+  await changeRecord(admin, 'cluster', [], (meta) => ({ ...meta, restore }));
+}

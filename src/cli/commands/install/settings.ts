@@ -1,0 +1,17 @@
+// Changes fields in the configuration files of a machine or a person.
+import { stat } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { parse } from 'smol-toml';
+import type { ClusterSection } from '#platform/config.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { withTable } from '#cli/commands/store/client-config.ts';
+
+/** Keeps all other lines. Ignores a file that is missing, or is for another cluster. */
+export async function changeSettings(file: string, clusterId: string, tables: Record<string, Record<string, unknown>>): Promise<void> {
+  const before = (await diskFiles.read(file)) ?? '';
+  if ((parse(before)['cluster'] as Partial<ClusterSection> | undefined)?.cluster_id !== clusterId) return;
+  const after = Object.entries(tables).reduce((text, [name, fields]) => withTable(text, name, fields), before);
+  if (isDeepStrictEqual(parse(after), parse(before))) return;
+  const { gid, mode } = await stat(file);
+  await diskFiles.write(file, after, mode & 0o777, gid);
+}

@@ -84,7 +84,9 @@ test('if the user may not read the configuration, the error says so', async () =
 
 test("with a node's own certificate, doctor has one warning about what it may not read", async () => {
   const { stdout } = await cluster.first.run('photoncloud-ctl --config /dev/null --timeout 300s doctor -o json');
-  const unchecked = (JSON.parse(stdout) as Finding[]).filter(({ message }) => message.startsWith('not checked'));
+  // A single machine has no other one to reach.
+  const findings = (JSON.parse(stdout) as Finding[]).filter(({ check }) => check !== 'way_out');
+  const unchecked = findings.filter(({ message }) => message.startsWith('not checked'));
   assert.deepEqual(
     unchecked.map(({ check }) => check),
     ['cluster'],

@@ -85,6 +85,8 @@ export interface Controller {
   leader(): string | undefined;
   /** Why this controller is not ready, as text; undefined if it is. */
   unready(): string | undefined;
+  /** Whether `tables` has all records of a store that answers and is trusted. */
+  knowsCluster(): boolean;
   /** Those of the images that the cluster needs; undefined if that is unknown now. */
   neededImages(images: readonly string[]): string[] | undefined;
   /** Resolves when no pass is running or due. */
@@ -199,7 +201,7 @@ class ClusterController implements Controller {
     this.#shares = new NodeShares({ ...ports, users: ports.users, tables: this.#view.tables, onChange: () => this.#runner.mark('users') });
     this.#mirror.onChange((changes) => {
       // A node can fill the store within seconds, so its permission does not wait for a pass.
-      if (this.#shares.apply(changes) && this.leads() && this.#knowsCluster()) this.#shares.syncUsers();
+      if (this.#shares.apply(changes) && this.leads() && this.knowsCluster()) this.#shares.syncUsers();
     });
     this.ready = this.#mirror.ready;
     this.#election = this.#campaign();
@@ -258,7 +260,7 @@ class ClusterController implements Controller {
   }
 
   neededImages(images: readonly string[]): string[] | undefined {
-    if (!this.#knowsCluster()) return undefined;
+    if (!this.knowsCluster()) return undefined;
     const { tables } = this.#view;
     if (this.#needed?.changes !== tables.changes) this.#needed = { changes: tables.changes, images: neededImages(tables) };
     const { images: needed } = this.#needed;
@@ -266,7 +268,7 @@ class ClusterController implements Controller {
   }
 
   /** For decisions outside a pass: the last pass may have seen another store. */
-  #knowsCluster(): boolean {
+  knowsCluster(): boolean {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 

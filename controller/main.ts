@@ -120,9 +120,7 @@ function backUpDaily(
     files: diskFiles,
     log,
     clusterId: settings.cluster.cluster_id,
-    // The first pass decides whether the store is trusted.
-    ready: controller.ready.then(() => controller.idle()),
-    basis: () => (controller.unready() === undefined ? basisIn(controller.tables, authorities.caIds()) : undefined),
+    basis: () => (controller.knowsCluster() ? basisIn(controller.tables, authorities.caIds()) : undefined),
     onStatus: (status) => api.noteBackup(status),
   });
 }

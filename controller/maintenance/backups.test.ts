@@ -34,7 +34,6 @@ function createBed(t: TestContext) {
       clusterId: 'prod',
       dir: '/backups',
       keep: 3,
-      ready: Promise.resolve(),
       recipient: () => Promise.resolve(world.recipient),
       basis: () => (world.isTrusted ? { caIds: ['ca'], certificates: [], nodeIds: world.nodeIds } : undefined),
       write: step('write', written),
@@ -100,8 +99,20 @@ test('a store that is not trusted replaces no backup, and the last one is report
   const { clock, problems, world, written } = createBed(t);
   await clock.advance(minuteMs);
   world.isTrusted = false;
-  await clock.advance(2 * dayMs);
+  clock.jumpWall(2 * dayMs);
+  await clock.advance(10 * minuteMs);
   assert.deepEqual([written.length, problems()], [1, ['backup_old']]);
+});
+
+test('the first backup follows within seconds after the store was read', async (t) => {
+  const { clock, restart, world, written } = createBed(t);
+  await clock.advance(minuteMs);
+  Object.assign(world, { isTrusted: false, nodeIds: ['two'] });
+  restart();
+  await clock.advance(1000);
+  world.isTrusted = true;
+  await clock.advance(5000);
+  assert.equal(written.length, 2);
 });
 
 test('after the clock was set back, backups continue', async (t) => {

@@ -30,23 +30,23 @@ export interface BackupOptions extends BackupSteps {
   files: Pick<Files, 'list' | 'read' | 'write' | 'remove'>;
   log: Log;
   clusterId: string;
-  /** The first check waits for it. */
-  ready: Promise<void>;
   /** Undefined while the store is unreachable or not trusted. */
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
   onStatus(status: Status | undefined): void;
 }
 
 const everyMs = 300_000;
+/** Also at the start, until the store was read. */
+const withoutStoreMs = 5000;
 const longestStepMs = 3_600_000;
 
 export function startBackups(options: BackupOptions): { close(): void } {
   const closed = new AbortController();
   const repeat = async (): Promise<never> => {
-    await options.ready;
     for (;;) {
-      options.onStatus(await check(options, closed.signal));
-      await options.clock.sleep(everyMs, closed.signal);
+      const facts = options.basis();
+      options.onStatus(await check(options, facts, closed.signal));
+      await options.clock.sleep(facts ? everyMs : withoutStoreMs, closed.signal);
     }
   };
   // The loop ends only when its sleep is aborted.
@@ -54,7 +54,7 @@ export function startBackups(options: BackupOptions): { close(): void } {
   return { close: () => closed.abort() };
 }
 
-async function check(options: BackupOptions, closed: AbortSignal): Promise<Status | undefined> {
+async function check(options: BackupOptions, facts: ReturnType<BackupOptions['basis']>, closed: AbortSignal): Promise<Status | undefined> {
   const { clock, clusterId, copy, dir, files, log } = options;
   const list = async (): Promise<Backup[]> => backupsIn(await files.list(dir), clusterId, clock.now());
   const run = async (step: BackupSteps['write'], name: string): Promise<void> => {
@@ -65,7 +65,7 @@ async function check(options: BackupOptions, closed: AbortSignal): Promise<Statu
   const status: Status = {};
   let step: Status['failed'] = 'write';
   try {
-    const [recipient, facts] = [await options.recipient(), options.basis()];
+    const recipient = await options.recipient();
     if (recipient === undefined) return undefined;
     status.recipient = recipient;
     // Without a node, `install` is still running.
@@ -83,6 +83,8 @@ async function check(options: BackupOptions, closed: AbortSignal): Promise<Statu
     step = 'copy';
     const note = join(dir, '.copied');
     if (!copy || (await files.read(note)) === newest.name) return status;
+    // Without the store, the checks are too frequent to repeat a command.
+    if (!facts) return { ...status, failed: step };
     await run(copy, newest.name);
     await files.write(note, newest.name, 0o600);
     return status;

@@ -1,7 +1,7 @@
 // The steps that `control-plane` runs as root on each machine. A request arrives as input, and the result is one line of JSON.
 // Guarantees: each step can be repeated, and runs only on the machine with the requested address and cluster.
 import { existsSync } from 'node:fs';
-import { rm, rmdir, stat } from 'node:fs/promises';
+import { rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
@@ -24,7 +24,7 @@ import type { InstallHost } from '#cli/commands/install/command.ts';
 import { outputOf } from '#cli/commands/install/facts.ts';
 import { requireRoot } from '#cli/commands/install/machine.ts';
 import type { StoreCa } from '#cli/commands/store/certificates.ts';
-import { withTable } from '#cli/commands/store/client-config.ts';
+import { changeSettings } from '#cli/commands/install/settings.ts';
 import type { Context } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
@@ -172,7 +172,7 @@ async function update(here: Here, { members, shared }: { members: readonly strin
       await untilHealthy(context.signal, admin.connection, clientUrl(ip));
     });
   }
-  if ((await clusterIn(installPaths.config)) === context.clusterId) await writeEndpoints(installPaths.config, endpoints);
+  await changeSettings(installPaths.config, context.clusterId, { cluster: { endpoints } });
   if (shared?.controller && !existsSync(files.controller.settings)) {
     const settings = controllerFileFor(
       shared.controller,
@@ -190,17 +190,12 @@ async function update(here: Here, { members, shared }: { members: readonly strin
   if (!current) return;
   if (current.join() !== endpoints.join()) {
     await diskFiles.write(outdatedMark('photoncloud-controller'), '', 0o600);
-    await writeEndpoints(files.controller.settings, endpoints);
+    await changeSettings(files.controller.settings, context.clusterId, { cluster: { endpoints } });
   }
   await startCurrent('photoncloud-controller');
 }
 
 const controllerGroup = async (): Promise<number> => (await files.idsOf(files.controller.user)).gid;
-
-async function writeEndpoints(file: string, endpoints: string[]): Promise<void> {
-  const { gid, mode } = await stat(file);
-  await diskFiles.write(file, withTable((await diskFiles.read(file)) ?? '', 'cluster', { endpoints }), mode & 0o777, gid);
-}
 
 const accessFiles = ({ clusterId }: Context): string[] =>
   ['-ca.crt', '.crt', '.key'].map((end) => join(installPaths.settings, clusterId + end));

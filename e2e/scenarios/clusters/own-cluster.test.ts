@@ -1,4 +1,4 @@
-// Runs the README's commands for a cluster of one's own, and checks that the cluster is secure without a further step.
+// Runs the commands of docs/install.md for an installation by hand, and checks that the cluster is secure without a further step.
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { call, probing, readyInstances } from '#e2e/scenarios/support.ts';
 
 const ip = '127.0.1.1';
-const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../../docs/install.md'), 'utf8');
 
 let scratch: Scratch;
 let config: string;
@@ -21,7 +21,7 @@ let cluster: { clusterId: string; endpoints: string[]; identity: Identity };
 
 /** The commands of a section, one a line. */
 function commandsOf(heading: string): string[] {
-  const [, section = ''] = readme.split(`## ${heading}\n`);
+  const [, section = ''] = page.split(`## ${heading}\n`);
   const blocks = (section.split('\n## ')[0] ?? '').matchAll(/```sh\n([^]*?)```/g);
   return [...blocks].flatMap(([, block = '']) =>
     block
@@ -48,11 +48,10 @@ async function done(args: string[], input?: string): Promise<string> {
   return stdout;
 }
 
-/** Runs a command, or starts it if it ends with `&`. Returns its output. */
+/** Runs a command of photoncloud-ctl, or starts another program. Returns its output. */
 async function follow(line: string): Promise<string> {
   const [name = '', ...words] = line.split(/\s+/);
-  if (words.at(-1) !== '&') {
-    assert.equal(name, 'photoncloud-ctl');
+  if (name === 'photoncloud-ctl') {
     // A token needs a running controller.
     if (words.includes('token')) return waitFor('the token', () => done(words));
     // The default is in /etc.
@@ -60,7 +59,7 @@ async function follow(line: string): Promise<string> {
   }
   // Another program of this machine may use the default port.
   const health = name === 'photoncloud-controller' ? ['--health-listen', `127.0.0.1:${await freePort()}`] : [];
-  const args = [join(programDir, name), ...words.slice(0, -1), ...health];
+  const args = [join(programDir, name), ...words, ...health];
   startProgram(scratch, { name, command: process.execPath, args, env: environment(), logFile: join(scratch.dir, `${name}.log`) });
   return '';
 }
@@ -94,7 +93,7 @@ before(async () => {
       .replaceAll('/etc/photoncloud', join(scratch.dir, 'etc'))
       .replaceAll('/var/lib', scratch.dir);
   let last = '';
-  for (const line of commandsOf('Create your own cluster')) last = await follow(here(line));
+  for (const line of commandsOf('Install by hand').filter((one) => one.startsWith('photoncloud-'))) last = await follow(here(line));
   cluster = { clusterId: 'prod', endpoints: [`https://${store}`], identity: identityIn(join(scratch.dir, 'etc'), 'prod') };
   await joinMachine(last);
 });

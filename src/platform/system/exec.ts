@@ -81,7 +81,7 @@ export function runProgram(name: string, args: readonly string[], options: Progr
       source.destroy();
       if (!thrown) return resolve(out);
       if (signal?.aborted) return reject(new PhotonError('aborted', 'interrupted'));
-      const said = (error.trim() || out.trim()).split('\n').slice(-5).join('; ').slice(-2000);
+      const said = (error.trim() || out.trim()).split(/\r?\n/).slice(-5).join('; ').slice(-2000);
       const why = thrown.code === 'ENOENT' ? `${name} is not installed` : said || `${name} ended with ${thrown.signal ?? thrown.code}`;
       reject(new PhotonError('process_failed', why));
     });

@@ -97,7 +97,7 @@ export class DesiredStateReader {
   #loadedAtMs = 0;
   #tableSeenAtMs = Number.NEGATIVE_INFINITY;
   #keptText = '';
-  #keptStore: { memory: StoreMemory; atMs: number } | undefined;
+  #keptStore: { memory: StoreMemory; format: number | undefined; atMs: number } | undefined;
   #refusal: StoreRefusal['code'] | undefined;
   #nodeGoneAtMs: number | undefined;
   #nodeDeleted: boolean | undefined = false;
@@ -168,10 +168,11 @@ export class DesiredStateReader {
     const memory = this.#store;
     const kept = this.#keptStore;
     if (!memory || (kept && sameJson(kept.memory, memory))) return;
-    const isSame = kept && sameJson({ ...kept.memory, revision: memory.revision }, memory);
+    // An upgrade of this machine reads the format there.
+    const isSame = kept && kept.format === this.#meta?.format && sameJson({ ...kept.memory, revision: memory.revision }, memory);
     if (isSame && monotonicMs - kept.atMs < keepRevisionEveryMs) return;
     await writeKnownStore(files, paths, { memory, ...(this.#meta && { meta: this.#meta }) });
-    this.#keptStore = { memory, atMs: monotonicMs };
+    this.#keptStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
   }
 
   /** The apps of a deleted node run elsewhere. */

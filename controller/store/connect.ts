@@ -36,7 +36,9 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
   const options = { ...storeOptions(endpoints(), cluster, tls), ...(identity && { identity }) };
   return {
     // The controller's own record reports that it is frozen.
-    store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, prefixOf(clusterId, 'controller')),
+    store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, {
+      exceptPrefix: prefixOf(clusterId, 'controller'),
+    }),
     endpoints,
     users: new EtcdUserSync({ access: openStoreAccess(clusterId, options), clock: systemClock, log }),
   };

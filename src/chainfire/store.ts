@@ -6,7 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import { reportsPrefix } from '#model/keys.ts';
 import { isNodeUser } from '#plan/access/access-roles.ts';
 import { embeddedLimit, type Share, type ShareUsage, versionBytes } from '#plan/store/node-share.ts';
-import { type Data, openDatabase } from './data/database.ts';
+import { type Data, followFormat, openDatabase } from './data/database.ts';
 import { History } from './data/history.ts';
 import { type Keep, RetentionPolicy } from './data/retention.ts';
 import { Keyspace } from './data/keyspace.ts';
@@ -91,7 +91,9 @@ export class Store {
     this.#reserve = data.reserve;
     const now = (): number => performance.now();
     this.leases = new Leases(data, responsiveTime(now));
-    this.keyspace = new Keyspace(new History(data, meta.revision), this.leases, meta.compacted);
+    this.keyspace = new Keyspace(new History(data, meta.revision), this.leases, meta.compacted, (key, value) =>
+      followFormat(data, key, value),
+    );
     this.users = new Users(data, now);
     this.#authRevision = this.users.revision;
     this.writes = new Writes({

@@ -50,6 +50,7 @@ import { addScaleCommand } from './commands/scale.ts';
 import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top/index.ts';
+import { addUpgradeCommand } from './commands/upgrade/command.ts';
 import { addVolumeCommands } from './commands/volume.ts';
 import { addWatchCommand } from './commands/watch.ts';
 import { addWhyCommand } from './commands/why.ts';
@@ -122,9 +123,9 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   const settings = await resolveSettings(flags, env, own);
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
-  const over = (options: StoreOptions): Context => {
+  const over: Context['over'] = (options, exceptions) => {
     const unguarded = open(options);
-    const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId) };
+    const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId, exceptions) };
     const chain = { store: opened.store, clusterId, clock: systemClock, name: `ctl ${operator}` };
     const user = storeUserOf(settings) ?? operator;
     return {
@@ -189,9 +190,9 @@ function installHostOf(host: Host, open: Open, ran: (code: number) => void): Ins
   };
 }
 
-/** Defines the program with its commands; `ran` gets the exit code. */
-function build(host: Host, open: Open, ran: (code: number) => void): Command {
-  const program = new Command('photoncloud-ctl')
+/** The program with its global options. */
+function rootCommand(host: Host) {
+  return new Command('photoncloud-ctl')
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
     .description('manage a PhotonCloud cluster')
     .version(version, '--version')
@@ -213,6 +214,11 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
       'after',
       `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
     );
+}
+
+/** Defines the program with its commands; `ran` gets the exit code. */
+function build(host: Host, open: Open, ran: (code: number) => void): Command {
+  const program = rootCommand(host);
   const { action, storeAction } = runners(host, open, ran);
   addGetCommand(program, action);
   addWatchCommand(program, action);
@@ -240,6 +246,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
   addInitCommand(program, action, host.env);
+  addUpgradeCommand(program, action, host.env);
   addStatusCommand(program, action);
   addWhyCommand(program, action);
   addEventsCommand(program, action);
@@ -257,7 +264,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   });
   addDevCommand(program, host, ran);
   const installHost = installHostOf(host, open, ran);
-  addInstallCommands(program, installHost);
+  addInstallCommands(program, installHost, action);
   addControlPlaneCommands(program, action, installHost, host.stdin);
   return program;
 }

@@ -28,6 +28,12 @@ export function isNewerFormat(format: unknown): format is number {
   return Number.isSafeInteger(format) && Number(format) > formatVersion;
 }
 
+/** Why a program whose newest format is `own` cannot use data of a format; undefined if it can. It also supports the format before its own. */
+export function formatMisfit(format: number, own = formatVersion): 'too_old' | 'too_new' | undefined {
+  if (own < format) return 'too_old';
+  return format < Math.max(1, own - 1) ? 'too_new' : undefined;
+}
+
 /** The refusal to touch data of a newer format. `what`: such as `the export`. `where`: its key or path. */
 export function newerFormatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
   return new PhotonError(code, `${what} has format ${format}, but this program supports only format ${formatVersion}`, {

@@ -1142,7 +1142,7 @@ export interface ClusterMeta {
     confirmed: boolean;
   };
   /**
-   * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it; `apply` and `edit` do not change it.
+   * Format version of the cluster's records and protocols. A program that supports only older formats freezes. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
    */
   format?: number;
   /**

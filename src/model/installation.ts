@@ -2,17 +2,22 @@
 import { defaultConfigFile } from './node-files.ts';
 
 export const installPaths = {
-  /** Has `releases/ID` for each kept release, and the link `current`. No package owns these files. */
+  /** Has `releases/ID` for each kept release, and the links `current` and `previous`. No package owns these files. */
   root: '/opt/photoncloud',
   releases: '/opt/photoncloud/releases',
   current: '/opt/photoncloud/current',
+  previous: '/opt/photoncloud/previous',
   settings: '/etc/photoncloud',
   /** The administrator's configuration of photoncloud-ctl. */
   config: '/etc/photoncloud/config.toml',
   ca: '/etc/photoncloud/ca',
   store: '/var/lib/photoncloud-store',
   controller: '/var/lib/photoncloud-controller',
+  /** Exports of the store from before upgrades. */
+  exports: '/var/lib/photoncloud-exports',
   units: '/etc/systemd/system',
+  /** Exists while a new release is not ready yet. */
+  revertUnit: '/etc/systemd/system/photoncloud-revert.service',
 } as const;
 
 /** What a member of etcd has besides its settings. `upload`: a program from the operator, until it is checked. */
@@ -62,3 +67,6 @@ export interface ReleaseInfo {
   format: number;
   arch: Architecture;
 }
+
+/** An id becomes a path, and a word of scripts. */
+export const isReleaseId = (id: unknown): id is string => typeof id === 'string' && /^\d[\w.~+-]{0,99}$/.test(id);

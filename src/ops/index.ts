@@ -53,6 +53,9 @@ export { approveMachine, listPendingMachines, rejectMachine } from './nodes/wait
 // Recovery
 export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';
 
+// Upgrades
+export { finishUpgrade, readUpgradeState } from './upgrade.ts';
+
 // Policies and audit
 export { listAudit, verifyAudit } from './audit/read.ts';
 export { explainPolicy } from './policies/explain.ts';

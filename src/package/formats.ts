@@ -1,5 +1,5 @@
 // Packs a release as a .deb, an .rpm or a tarball, with the tools of each format.
-// Guarantees: a package only brings a release; photoncloud-ctl does the rest, the same for all formats. Removing a package deletes no data.
+// Guarantees: a package only brings a release; its programs do the rest, the same for all formats. Removing a package deletes no data.
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { architectures, installPaths, linkedPrograms } from '#model/installation.ts';
@@ -11,8 +11,8 @@ const summary = 'runs containers and processes on your own Linux machines';
 const description = 'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
 
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
-/** Docker may have been removed first. The package must still go. */
-const beforeRemoval = `${packagedRelease}/photoncloud-ctl uninstall --yes || true`;
+/** The machine may have refused the package's own release. The package must go also if Docker was removed first. */
+const beforeRemoval = `${installPaths.current}/photoncloud-ctl uninstall --yes || true`;
 
 /** Calls `pack` with a directory that has the files of a package as they are installed. */
 async function withTree(release: Release, pack: (tree: string) => Promise<unknown>): Promise<void> {

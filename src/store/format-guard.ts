@@ -27,18 +27,26 @@ function refuseChange(key: string, before: number | undefined, after: number | u
   });
 }
 
+export interface FormatExceptions {
+  /** Keys that may be written in any format. */
+  exceptPrefix?: string;
+  /** The cluster may get this program's format, if it has the one before. */
+  mayRaiseFormat?: boolean;
+}
+
 /**
  * The same store, whose transactions throw `store_too_new` if the cluster has a newer format, and `invalid_record` if they would change or
- * remove its `format`. `exceptPrefix`: keys that may be written in any format.
+ * remove its `format`.
  */
-export function withFormatGuard(store: Store, clusterId: string, exceptPrefix?: string): Store {
+export function withFormatGuard(store: Store, clusterId: string, { exceptPrefix, mayRaiseFormat }: FormatExceptions = {}): Store {
   const metaKey = keyOf(clusterId, 'cluster');
   return withTransact(store, async (guards, operations) => {
     if (operations.some(({ key }) => exceptPrefix === undefined || !key.startsWith(exceptPrefix))) {
       const format = await refuseNewerCluster(store, clusterId);
       const meta = operations.find(({ key }) => key === metaKey);
       // An empty value is no record: it only tests the permission to write.
-      if (meta?.type === 'put' && meta.value !== '') refuseChange(metaKey, format, formatIn(meta.value));
+      if (meta?.type === 'put' && meta.value !== '')
+        refuseChange(metaKey, mayRaiseFormat && format === formatVersion - 1 ? formatVersion : format, formatIn(meta.value));
     }
     return store.transact(guards, operations);
   });

@@ -8,7 +8,8 @@ import { open, type RootDatabase } from 'lmdb';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/errors.ts';
-import { formatVersion } from '#model/format.ts';
+import { formatIn, formatMisfit, formatVersion } from '#model/format.ts';
+import { kindOf } from '#plan/store/migration.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
 import type { Tree, Trees } from './history.ts';
@@ -134,12 +135,21 @@ function flush(path: string): void {
 const directoryInUse = (dir: string): PhotonError =>
   new PhotonError('conflict', 'another process has this directory open', { where: dir, next: 'Stop it, or use another directory' });
 
-/** Call it within a write transaction. */
+const formatKey = Buffer.from('format');
+const metaEnd = Buffer.from('/meta');
+
+/** Call it within the transaction of each put. The file gets this program's format when a cluster in it does. */
+export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: Buffer): void {
+  if (key.length < metaEnd.length || metaEnd.compare(key, key.length - metaEnd.length) !== 0) return;
+  if (kindOf(key.toString()) === 'cluster' && formatIn(value.toString()) === formatVersion)
+    void meta.put(formatKey, Buffer.from([formatVersion]));
+}
+
+/** Call it within a write transaction. A file of the previous format keeps it, so that the previous release can open it again. */
 function checkFormat(meta: Tree, file: string): void {
-  const key = Buffer.from('format');
-  const format = meta.get(key)?.[0];
-  if (format === undefined) void meta.put(key, Buffer.from([formatVersion]));
-  else if (format !== formatVersion) {
+  const format = meta.get(formatKey)?.[0];
+  if (format === undefined) void meta.put(formatKey, Buffer.from([formatVersion]));
+  else if (formatMisfit(format)) {
     throw new PhotonError('invalid_config', `the file has format ${format}, but this program supports only format ${formatVersion}`, {
       where: file,
       next: 'Nothing was changed. Use the version of photoncloud-chainfire that wrote the file',

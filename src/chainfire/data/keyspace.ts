@@ -95,8 +95,10 @@ export class Keyspace {
   readonly #leases: LeaseIndex;
   /** The oldest revision that can still be read. */
   compacted: number;
+  readonly #onPut: ((key: Buffer, value: Buffer) => void) | undefined;
 
-  constructor(history: History, leases: LeaseIndex, compacted: number) {
+  constructor(history: History, leases: LeaseIndex, compacted: number, onPut?: (key: Buffer, value: Buffer) => void) {
+    this.#onPut = onPut;
     this.history = history;
     this.#leases = leases;
     this.compacted = compacted;
@@ -188,6 +190,7 @@ export class Keyspace {
     const value = request.ignore_value && before ? KeyValue.decode(before).value : request.value;
     const lease = request.ignore_lease && asked ? asked.lease : request.lease;
     const previous = history.put(change.next(), key, value, lease);
+    this.#onPut?.(key, value);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) this.#leases.moveKey(key, previousLease, lease);
     return { header: { revision: change.revision }, ...(request.prev_kv && before && { prev_kv: before }) };

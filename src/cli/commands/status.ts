@@ -2,11 +2,13 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes } from '#model/errors.ts';
+import { formatVersion } from '#model/format.ts';
 import type { Kind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { listRecords } from '#ops/records/get.ts';
 import { clusterStatus } from '#ops/status.ts';
 import type { ClusterStatus } from '#plan/why/status.ts';
+import { version } from '#platform/version.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -28,7 +30,18 @@ async function status(context: Context): Promise<number> {
   return result.meta === 'missing' ? exitCodes.failed : exitCodes.done;
 }
 
-async function printStatus(context: Context, { meta, environment, leader, revision, counts, findings }: ClusterStatus): Promise<void> {
+/** Names the programs only during an upgrade. */
+function versionsText({ format, versions }: ClusterStatus): string {
+  const names = (programs: string[]): string =>
+    programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');
+  const texts = versions.map((one) => (versions.length > 1 ? `${one.version} (${names(one.programs)})` : one.version));
+  const isUnfinished = format !== null && format < formatVersion && versions.length === 1 && versions[0]?.version === version;
+  const next = isUnfinished ? '. To raise it: photoncloud-ctl upgrade --finish' : '';
+  return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
+}
+
+async function printStatus(context: Context, status: ClusterStatus): Promise<void> {
+  const { meta, environment, leader, revision, counts, findings } = status;
   const { clusterId, output, terminal } = context;
   const { colour, out } = terminal;
   const wide = output === 'wide';
@@ -48,6 +61,7 @@ async function printStatus(context: Context, { meta, environment, leader, revisi
   out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);
   out(`nodes      ${counts.nodes_active} active of ${counts.nodes}, ${count(counts.agents_alive, 'agent')} alive\n`);
   out(`instances  ${counts.instances_ready} ready of ${counts.instances}, ${count(counts.services, 'service')}\n`);
+  out(`version    ${versionsText(status)}\n`);
   out(`revision   ${revision}\n${tables.join('')}`);
   if (findings.length > 0) out('\nNeeds attention:\n');
   for (const { subject, reason, message, advice } of findings)

@@ -12,6 +12,7 @@ import { backupProblems } from '#plan/recovery/backups.ts';
 import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { deniedCalls } from './denied-calls.ts';
 import { byId, idsOf, kindOf, recordsOf } from './entries.ts';
+import { type VersionInUse, versionsIn } from '#plan/upgrade/versions.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 
 /** The cluster at one revision of its store. */
@@ -48,6 +49,9 @@ export interface ClusterStatus {
   cluster_id: string | null;
   environment: ClusterMeta['environment'] | null;
   uid: string | null;
+  format: number | null;
+  /** Of the living agents and controllers, the newest first. */
+  versions: VersionInUse[];
   /** The leading controller. */
   leader: string | null;
   /** Of the store. */
@@ -71,6 +75,8 @@ export function summarizeCluster(facts: StatusFacts): ClusterStatus {
     cluster_id: meta?.cluster_id ?? null,
     environment: meta?.environment ?? null,
     uid: meta?.uid ?? null,
+    format: newer?.details.format ?? (meta ? (meta.format ?? 1) : null),
+    versions: versionsIn(all),
     leader: leader ?? null,
     revision,
     counts: {

@@ -1,10 +1,10 @@
 // Releases on this machine: directories with our programs, their units and a private Node.js (docs/adr/0017-a-release-is-a-directory.md).
 // Guarantees: a kept release is complete and belongs to root. `current` always leads to one.
 import { existsSync } from 'node:fs';
-import { readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
-import { installPaths, linkedPrograms, type ReleaseInfo, type UnitProgram } from '#model/installation.ts';
+import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type UnitProgram } from '#model/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { hasSystemd, systemctl } from './systemd.ts';
@@ -20,8 +20,7 @@ export async function readRelease(dir: string): Promise<Release | undefined> {
   if (text === undefined) return undefined;
   try {
     const info = JSON.parse(text) as ReleaseInfo;
-    // The id becomes a path, and a word of scripts.
-    if (/^\d[\w.~+-]*$/.test(info.id)) return { ...info, dir: await realpath(dir) };
+    if (isReleaseId(info.id)) return { ...info, dir: await realpath(dir) };
   } catch {
     // Reported below.
   }
@@ -51,15 +50,39 @@ export async function keepRelease(release: Release): Promise<Release> {
   return { ...release, dir: join(installPaths.releases, release.id) };
 }
 
-/** Makes a release the current one, and links its commands. Restarts nothing. */
-export async function linkRelease(release: Release): Promise<void> {
-  const { dir } = await keepRelease(release);
-  const next = `${installPaths.current}.new`;
+async function replaceLink(link: string, dir: string): Promise<void> {
+  const next = `${link}.new`;
   await rm(next, { force: true });
   await symlink(dir, next);
-  await rename(next, installPaths.current);
+  await diskFiles.rename(next, link);
+}
+
+/** Makes a release the current one, and links its commands. The release that it replaces becomes the previous one. Restarts nothing. */
+export async function linkRelease(release: Release): Promise<void> {
+  const { dir } = await keepRelease(release);
+  const before = await readlink(installPaths.current).catch(() => dir);
+  if (before !== dir) await replaceLink(installPaths.previous, before);
+  await replaceLink(installPaths.current, dir);
   for (const name of linkedPrograms)
     if (!existsSync(`/usr/bin/${name}`)) await symlink(join(installPaths.current, name), `/usr/bin/${name}`);
+}
+
+/** The id of the kept release whose Node.js a process runs; undefined for any other process. */
+export async function releaseOfProcess(pid: number): Promise<string | undefined> {
+  const dir = dirname(await readlink(`/proc/${pid}/exe`).catch(() => ''));
+  return dirname(dir) === (await realpath(installPaths.releases)) ? basename(dir) : undefined;
+}
+
+/** Removes all releases but the current one, the previous one, and those of running processes. */
+export async function pruneReleases(): Promise<void> {
+  const { current, previous, releases } = installPaths;
+  const pids = (await readdir('/proc')).map(Number).filter((pid) => pid > 0);
+  const linked = [current, previous].map(async (link) => basename(await readlink(link).catch(() => '')));
+  const kept = new Set(await Promise.all([...linked, ...pids.map(releaseOfProcess)]));
+  const unused = (await readdir(releases)).filter((id) => isReleaseId(id) && !kept.has(id));
+  // With the lock and the directory of `keepScript`: a release that is half removed must not keep its name.
+  const script = 'set -e; cd "$0"; for id; do rm -rf .new; mv "$id" .new; rm -rf .new; done';
+  await runProgram('flock', [releases, 'sh', '-c', script, releases, ...unused]);
 }
 
 export const unitFileOf = (program: UnitProgram): string => join(installPaths.units, `${program}.service`);
@@ -68,7 +91,8 @@ export const unitFileOf = (program: UnitProgram): string => join(installPaths.un
 export const scopeDropIn = join(installPaths.units, 'docker-.scope.d/photoncloud.conf');
 
 /** The unit of a program in a release. */
-export const unitIn = (dir: string, program: UnitProgram): Promise<string> => readFile(join(dir, 'units', `${program}.service`), 'utf8');
+export const unitIn = (dir: string, program: UnitProgram | 'photoncloud-revert'): Promise<string> =>
+  readFile(join(dir, 'units', `${program}.service`), 'utf8');
 
 /** Writes the current release's unit of a program, enables it, and waits until the program is ready. `restart` also ends a running one. */
 export async function startUnit(program: UnitProgram, verb: 'start' | 'restart' = 'start'): Promise<void> {

@@ -1,7 +1,6 @@
 // cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller, as root.
 // Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { formatVersion } from '#model/format.ts';
 import type { Controller, Node } from '#model/generated.ts';
 import { installPaths, unitPrograms } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
@@ -50,8 +49,7 @@ async function writeBackup(context: Context, file: string, ca: CaSource): Promis
     (table) => table['backup'] as object | undefined,
     () => undefined,
   );
-  const head: BackupHead = {
-    photoncloud_backup: formatVersion,
+  const head: Omit<BackupHead, 'photoncloud_backup'> = {
     cluster_id: context.clusterId,
     created_at: timestamp(context.clock.now()),
     machine_id: await readMachineId(),
@@ -68,7 +66,9 @@ async function writeBackup(context: Context, file: string, ca: CaSource): Promis
         where: context.endpoints.join(', '),
         next: 'Run photoncloud-ctl doctor store',
       });
-    await readStore(admin.connection, (facts, items) => writeBackupFile(file, keys, head, exportLines(facts, items, new Summing())));
+    await readStore(admin.connection, (facts, items) =>
+      writeBackupFile(file, keys, { photoncloud_backup: facts.photoncloud_export, ...head }, exportLines(facts, items, new Summing())),
+    );
   });
 }
 

@@ -1,4 +1,4 @@
-// Runs commands of photoncloud-ctl in this process as the administrator of this machine's cluster, whatever the caller has configured.
+// Runs other commands in this process as the administrator of this machine's cluster, whatever the caller has configured.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { InstallHost } from './command.ts';

@@ -2,6 +2,7 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { installPaths } from '#model/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
+import type { Action } from '#cli/command.ts';
 import type { Context, Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
 
@@ -19,7 +20,7 @@ export interface InstallHost {
   execute: (other: { args: readonly string[]; env: Environment; terminal: Terminal }) => Promise<number>;
 }
 
-export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: Action): void {
   const { ran } = host;
   program
     .command('install')
@@ -45,6 +46,20 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .command('activate')
     .description("make this program's release the current one")
     .action(async () => ran(await (await import('./activate.ts')).activate(host)));
+  const exporting = () => import('#cli/commands/upgrade/export.ts');
+  machine
+    .command('export <file>')
+    .description("export the store, with the CA of this machine's controller")
+    .action(
+      action(
+        async (context, file) => (await exporting()).exportWithCa(context, file),
+        async (_file) => (await exporting()).controllerStore(),
+      ),
+    );
+  machine
+    .command('revert')
+    .description("return to this program's release, after another one did not become ready")
+    .action(async () => ran(await (await import('./activate.ts')).revert(host)));
   machine
     .command('prepare')
     .description('check and prepare this machine before it joins')

@@ -11,6 +11,7 @@ import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, scopeDropIn, unitFileOf } from '#platform/system/release.ts';
+import { endTrial } from './activate.ts';
 import type { InstallHost } from './command.ts';
 import { outputOf } from './facts.ts';
 import { requireRelease, requireRoot } from './machine.ts';
@@ -20,6 +21,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   requireRoot();
   const data = await dataPaths();
   if (!yes) await confirm(terminal, purge ? data : undefined);
+  await endTrial();
   // Removing a unit lets systemd read its files again.
   await rm(scopeDropIn, { force: true });
   const units = unitProgramNames.filter((program) => existsSync(unitFileOf(program))).reverse();

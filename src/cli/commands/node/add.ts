@@ -6,9 +6,11 @@ import { installPaths } from '#model/installation.ts';
 import { keyOf } from '#model/keys.ts';
 import { findJoinTarget, type NewNodeOptions } from '#ops/nodes/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
+import { readMeta } from '#ops/policies/meta.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
 import { describeScript, nodeOfRemote, packagesScript, readRemote, type RemoteMachine } from '#plan/install/remote.ts';
+import { checkFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#cli/commands/install/admin.ts';
 import type { Context } from '#cli/context.ts';
@@ -81,6 +83,7 @@ async function examine(
       throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
+    checkFit(release, (await readMeta(context)).format ?? 1);
     const node = nodeOfRemote(machine, await readNodes(context), options);
     const other = others.find(({ nodeId }) => nodeId === node.nodeId);
     if (other)

@@ -8,18 +8,19 @@ import { pipeline } from 'node:stream/promises';
 import { fileError } from '#platform/system/files.ts';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
-import { formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
+import { formatMisfit, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import { compareSums, type Item, type Sum, Summing } from '#store/copy.ts';
 
 /** Metadata of an export. */
 export interface ExportFacts {
+  /** The format version; by default that of this program. */
+  photoncloud_export?: number;
   revision: number;
   /** Absent if authentication was off. */
   access?: SavedUsers;
 }
 interface Head extends ExportFacts {
-  /** The format version. */
   photoncloud_export: number;
 }
 /** Bytes that are not UTF-8 are encoded as base64. */
@@ -33,7 +34,7 @@ const cutOff = (where: string): PhotonError =>
 
 function checkFormat({ photoncloud_export: format }: Partial<Head>, where: string): void {
   if (isNewerFormat(format)) throw newerFormatError('invalid_argument', 'the export', format, where);
-  if (format !== formatVersion) throw cutOff(where);
+  if (!Number.isSafeInteger(format) || formatMisfit(Number(format))) throw cutOff(where);
 }
 
 export async function isDirectory(path: string): Promise<boolean> {

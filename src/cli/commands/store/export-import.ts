@@ -3,7 +3,7 @@
 // cluster, so that its programs accept the store.
 import type { Clock } from '#platform/ports.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { newerFormatError, newerFormatIn } from '#model/format.ts';
+import { formatIn, formatVersion, newerFormatError, newerFormatIn } from '#model/format.ts';
 import { clusterIn } from '#model/keys.ts';
 import { isChainAhead, kindOf, withRaisedEpoch } from '#plan/store/migration.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
@@ -67,7 +67,7 @@ function printSummary(context: StoreContext, what: string, sum: Sum, more: Trans
 /** Calls `write` with the users and all keys of one revision. */
 export async function readStore<T>(
   connection: StoreOptions,
-  write: (facts: ExportFacts, items: AsyncIterable<Item>) => Promise<T>,
+  write: (facts: ExportFacts & { photoncloud_export: number }, items: AsyncIterable<Item>) => Promise<T>,
 ): Promise<{ written: T; summary: TransferSummary }> {
   const source = new Transfer(connection);
   try {
@@ -75,7 +75,8 @@ export async function readStore<T>(
     const first = await source.revision();
     const users = await saveUsers(connection);
     const access = users !== undefined && users !== 'denied' && { access: users };
-    const written = await write({ revision: first, ...access }, itemsOf(source, seen, first));
+    const format = await formatOfExport(itemsOf(source, { ...seen }, first));
+    const written = await write({ photoncloud_export: format, revision: first, ...access }, itemsOf(source, seen, first));
     return { written, summary: { ...seen, ...(users && { rights: access ? 'saved' : 'denied' }) } };
   } finally {
     source.close();
@@ -86,6 +87,13 @@ export async function exportStore(context: StoreContext, path: string): Promise<
   const write = (await isDirectory(path)) ? writeDirectoryExport : writeFileExport;
   const { summary, written } = await readStore(context.connection, (facts, items) => write(path, facts, items));
   return printSummary(context, `written to ${path}`, written, summary);
+}
+
+/** Until an upgrade is finished, the previous release can import an export too. */
+async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
+  for await (const { key, value } of items)
+    if (kindOf(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? 1) >= formatVersion) return formatVersion;
+  return Math.max(1, formatVersion - 1);
 }
 
 export async function importStore(context: StoreContext, path: string, force: boolean): Promise<number> {

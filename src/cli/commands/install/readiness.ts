@@ -1,0 +1,90 @@
+// Observes which release the programs of this machine run, and whether they are ready. Changes nothing.
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { installPorts, type UnitProgram, unitPrograms } from '#model/installation.ts';
+import { defaultConfigFile, pathsOf } from '#model/node-files.ts';
+import { type HealthSection, readTable } from '#platform/config.ts';
+import { parseListen } from '#platform/net/health-server.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import type { ObservedProcess } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { isAlive } from '#platform/system/procfs.ts';
+import { currentRelease, type Release, releaseOfProcess } from '#platform/system/release.ts';
+import { readUnitState, systemctl } from '#platform/system/systemd.ts';
+import { visible } from '#cli/output/table.ts';
+
+/** The store has no such page by default: the others are ready only if it answers. */
+const healthPorts: Partial<Record<UnitProgram, number>> = {
+  'photoncloud-controller': installPorts.controllerHealth,
+  'photoncloud-agent': installPorts.agentHealth,
+};
+
+/** 0 if the unit has no process. */
+export async function mainPidOf(unit: string): Promise<number> {
+  return Number(await systemctl('show', '--value', '--property=MainPID', unit));
+}
+
+/** Whether a unit is not active, or runs a program of another release than the current one. */
+export async function isOutdated(program: UnitProgram): Promise<boolean> {
+  if (!(await readUnitState(program)).isActive) return true;
+  const id = await releaseOfProcess(await mainPidOf(program));
+  return id !== undefined && id !== (await currentRelease())?.id;
+}
+
+/** Undefined if all programs are ready, and the sidecars have been replaced. */
+export async function whyUnready(release: Release, programs: readonly UnitProgram[]): Promise<string | undefined> {
+  for (const program of programs) {
+    const problem = await askReadiness(program);
+    if (problem !== undefined) return `${program}: ${problem}`;
+  }
+  return programs.includes('photoncloud-agent') ? whySidecarsPending(release) : undefined;
+}
+
+async function askReadiness(program: UnitProgram): Promise<string | undefined> {
+  const byDefault = healthPorts[program];
+  if (byDefault === undefined) return undefined;
+  const health = (await readTable(unitPrograms[program].settings))['health'] as Partial<HealthSection> | undefined;
+  const address = parseListen(health?.listen ?? `127.0.0.1:${byDefault}`);
+  return exchange({ ...address, path: '/readyz' }, { timeoutMs: 5000, largestAnswer: 4096 }).then(
+    ({ status, text }) => (status === 200 ? undefined : visible(text.trim())),
+    (thrown: Error) => `/readyz does not answer: ${thrown.message}`,
+  );
+}
+
+/** Undefined without an agent. */
+async function agentPaths(): Promise<ReturnType<typeof pathsOf> | undefined> {
+  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
+  return typeof dataDir === 'string' ? pathsOf(dataDir) : undefined;
+}
+
+/** As for the agent, an unreadable state file counts as missing. */
+async function readState<T>(file: string): Promise<T | undefined> {
+  try {
+    return JSON.parse((await diskFiles.read(file)) ?? '') as T;
+  } catch {
+    return undefined;
+  }
+}
+
+type ProcessState = Partial<Pick<ObservedProcess, 'pid' | 'spec' | 'startTime'>>;
+
+async function whySidecarsPending({ id }: Release): Promise<string | undefined> {
+  const dir = (await agentPaths())?.processes;
+  if (dir === undefined) return undefined;
+  for (const name of (await diskFiles.list(dir)).filter((one) => one.endsWith('.json'))) {
+    const { pid = 0, spec, startTime = '' } = (await readState<ProcessState>(join(dir, name))) ?? {};
+    if (spec?.labels?.['role'] !== 'sidecar') continue;
+    // The state has no pid while a sidecar takes over.
+    if (!isAlive(pid, startTime)) return 'the sidecar has not started yet';
+    // `mesh.command` may name a program of no release.
+    if (((await releaseOfProcess(pid)) ?? id) !== id) return 'the sidecar has not been replaced yet';
+  }
+  return undefined;
+}
+
+/** The format of the cluster, as the agent has last seen it. It cannot have risen since: that needs all agents. */
+export async function knownFormat(): Promise<number | undefined> {
+  const paths = await agentPaths();
+  const known = paths && (await readState<{ format?: number; meta?: { format?: number } }>(paths.store));
+  return known?.format ?? (known?.meta && (known.meta.format ?? 1));
+}

@@ -1,0 +1,136 @@
+// upgrade: switches the machines of a cluster to another release over SSH. Each machine checks the release, and returns by itself.
+// Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
+import { join } from 'node:path';
+import { count } from '#model/count.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { installPaths, type ReleaseInfo } from '#model/installation.ts';
+import { timestamp } from '#model/time.ts';
+import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
+import * as plan from '#plan/upgrade/upgrade.ts';
+import { version } from '#platform/version.ts';
+import { insist } from '#cli/commands/install/admin.ts';
+import type { Context } from '#cli/context.ts';
+import { openNodeShell } from '#cli/machines/destinations.ts';
+import { copyRelease, withReleases } from '#cli/machines/releases.ts';
+import type { RootShell } from '#cli/machines/shell.ts';
+import type { Environment } from '#cli/options.ts';
+import { printResult } from '#cli/output/result.ts';
+
+interface Run extends Context {
+  env: Environment;
+  sshUser: string | undefined;
+}
+
+interface Machine extends plan.Installed {
+  shell: RootShell;
+}
+
+/** Calls `use` with all machines, and the format of the cluster. */
+async function withMachines<T>(run: Run, use: (machines: Machine[], format: number) => Promise<T>): Promise<T> {
+  const { format, nodes } = await readUpgradeState(run);
+  const shells: RootShell[] = [];
+  try {
+    const machines: Machine[] = [];
+    run.terminal.err(`checking ${count(nodes.length, 'machine')}\n`);
+    for (const node of nodes) {
+      const shell = await openNodeShell(run, node, run.sshUser);
+      shells.push(shell);
+      machines.push({ ...plan.readInstalled(node.node_id, await shell.run(plan.installedScript)), shell });
+    }
+    return await use(machines, format);
+  } finally {
+    await Promise.all(shells.map((shell) => shell.close()));
+  }
+}
+
+export function upgrade(run: Run, files: readonly string[]): Promise<number> {
+  return withReleases(files, (releases) => {
+    plan.checkPackages(releases);
+    return withMachines(run, async (machines, format) => {
+      const switches = plan.planUpgrade(machines, releases, format);
+      const backups = switches.length > 0 ? await backUp(run, machines) : [];
+      const switched = await switchAll(run, switches, copyRelease);
+      const mayFinish = releases.some((release) => release.format > format);
+      printResult(run, { backups, switched, may_finish: mayFinish }, () => {
+        run.terminal.out(`All machines run PhotonCloud ${releases[0]?.version}.\n`);
+        if (mayFinish)
+          run.terminal.out(`The cluster keeps format ${format}. Next:
+  photoncloud-ctl upgrade --finish     raise the format, for good
+  photoncloud-ctl upgrade --rollback   return to the previous release\n`);
+      });
+      return exitCodes.done;
+    });
+  });
+}
+
+export function rollback(run: Run): Promise<number> {
+  return withMachines(run, async (machines, format) => {
+    const kept = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> => Promise.resolve(join(installPaths.releases, id));
+    const switched = await switchAll(run, plan.planRollback(machines, format), kept);
+    printResult(run, { switched }, () => run.terminal.out(`${count(switched.length, 'machine')} returned to the previous release.\n`));
+    return exitCodes.done;
+  });
+}
+
+export function finish(run: Run): Promise<number> {
+  return withMachines(run, async (machines) => {
+    plan.checkNoTrial(machines);
+    const raising = run.over(run.connection, { mayRaiseFormat: true });
+    try {
+      printResult(run, await finishUpgrade(raising, { version }), ({ changed, format }) =>
+        run.terminal.out(`The cluster ${changed ? 'now' : 'already'} has format ${format}.\n`),
+      );
+    } finally {
+      await raising.audit.close();
+      await raising.store.close();
+    }
+    return exitCodes.done;
+  });
+}
+
+/** Returns the places of the exports. */
+async function backUp(run: Run, machines: readonly Machine[]): Promise<string[]> {
+  const file = join(installPaths.exports, `before-upgrade-${timestamp(run.clock.now()).replaceAll(/[-:]|\.\d+/g, '')}.jsonl`);
+  const places: string[] = [];
+  for (const { nodeId, shell } of plan.planExports(machines)) {
+    // Root's own configuration may name another cluster.
+    await shell.run(
+      `mkdir -p -m 700 ${installPaths.exports} && ${installPaths.current}/photoncloud-ctl --config /dev/null machine export ${file}`,
+    );
+    places.push(`${file} on node/${nodeId}`);
+    run.terminal.err(`saved the store in ${places.at(-1)}\n`);
+  }
+  return places;
+}
+
+/** `provide`: returns the directory of a release on a machine. */
+async function switchAll<R extends ReleaseInfo>(
+  run: Run,
+  switches: readonly plan.Switch<Machine, R>[],
+  provide: (shell: RootShell, release: R) => Promise<string>,
+): Promise<{ node_id: string; from: string; to: string }[]> {
+  for (const [at, { from, machine, to }] of switches.entries()) {
+    const node = `node/${machine.nodeId}`;
+    run.terminal.err(`[${at + 1}/${switches.length}] ${node}: ${from.version} → ${to.version}\n`);
+    try {
+      // Without output, it also continues if the connection ends.
+      await machine.shell.run(`${await provide(machine.shell, to)}/photoncloud-ctl machine activate >/dev/null`);
+      await insist(run.signal, `${node} to report version ${to.version}`, async () =>
+        (await readUpgradeState(run)).versions.find((one) => one.version === to.version && one.programs.includes(node)),
+      );
+    } catch (thrown) {
+      const { code, message } = asPhotonError(thrown);
+      const back = at > 0 && plan.compareVersions(to.version, from.version) > 0 ? '. To go back: photoncloud-ctl upgrade --rollback' : '';
+      throw new PhotonError(code, message.replace(/^photoncloud-ctl: /, ''), {
+        where: node,
+        next: `Stopped after ${at} of ${count(switches.length, 'machine')}. To continue, run the same command again${back}`,
+      });
+    }
+  }
+  // The record of a stopped controller may stay until its lease expires, and would prevent --finish.
+  await insist(run.signal, 'all controllers to report the version of a node', async () => {
+    const { versions } = await readUpgradeState(run);
+    return versions.every(({ programs }) => programs.some((program) => program.startsWith('node/'))) || undefined;
+  });
+  return switches.map(({ from, machine, to }) => ({ node_id: machine.nodeId, from: from.version, to: to.version }));
+}

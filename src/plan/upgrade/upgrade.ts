@@ -1,0 +1,146 @@
+// Decides which machines an upgrade or a rollback switches, and in which order, from what each machine says about itself.
+// Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release for another one.
+import { PhotonError } from '#model/errors.ts';
+import { formatMisfit } from '#model/format.ts';
+import { type Architecture, installPaths, isReleaseId, type ReleaseInfo, unitProgramNames, unitPrograms } from '#model/installation.ts';
+
+/** Prints what `readInstalled` reads. Changes nothing. */
+export const installedScript = `echo "current=$(cat ${installPaths.current}/release.json 2>/dev/null)"
+  echo "previous=$(cat ${installPaths.previous}/release.json 2>/dev/null)"
+  [ ! -e ${installPaths.revertUnit} ] || echo trial=yes; [ ! -d ${installPaths.ca} ] || echo ca=yes
+  ${unitProgramNames.map((program) => `[ ! -e ${unitPrograms[program].settings} ] || echo ${program}=yes`).join('; ')}`;
+
+export interface Installed {
+  nodeId: string;
+  /** Undefined if the programs were installed by hand. */
+  current: ReleaseInfo | undefined;
+  previous: ReleaseInfo | undefined;
+  /** The current release has not become ready yet. */
+  isOnTrial: boolean;
+  /** It has a controller and its CA, which an export needs. */
+  canExport: boolean;
+  /** The place of its first program in the order of their start. */
+  rank: number;
+}
+
+export function readInstalled(nodeId: string, output: string): Installed {
+  const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
+  const rank = unitProgramNames.findIndex((program) => said.has(program));
+  return {
+    nodeId,
+    current: releaseIn(said.get('current')),
+    previous: releaseIn(said.get('previous')),
+    isOnTrial: said.has('trial'),
+    canExport: said.has('ca') && said.has('photoncloud-controller'),
+    rank: rank < 0 ? unitProgramNames.length : rank,
+  };
+}
+
+function releaseIn(text = ''): ReleaseInfo | undefined {
+  try {
+    const { arch, format, id, version } = JSON.parse(text) as ReleaseInfo;
+    // These become words of scripts and of messages.
+    const isValid = isReleaseId(id) && isReleaseId(version) && /^\w+$/.test(arch) && Number.isSafeInteger(format);
+    return isValid ? { arch, format, id, version } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Negative if the first version is the older one. `1.0.0-rc1` is older than `1.0.0`. */
+export function compareVersions(one: string, other: string): number {
+  const [[first = '', firstEnd], [second = '', secondEnd]] = [one.split(/[-~]/), other.split(/[-~]/)];
+  const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
+  return compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(one, other);
+}
+
+/** One machine gets one release. */
+export interface Switch<M, R = ReleaseInfo> {
+  machine: M;
+  from: ReleaseInfo;
+  to: R;
+}
+
+/** Stores first, then controllers, then the others. Throws `unsupported` if a machine has no release. */
+function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; from: ReleaseInfo }[] {
+  return machines
+    .toSorted((one, other) => one.rank - other.rank || (one.nodeId < other.nodeId ? -1 : 1))
+    .map((machine) => {
+      if (machine.current) return { machine, from: machine.current };
+      throw new PhotonError('unsupported', `its programs are not in ${installPaths.current}`, {
+        where: `node/${machine.nodeId}`,
+        next: 'Upgrade this cluster by hand: docs/upgrade.md#upgrade-by-hand',
+      });
+    });
+}
+
+/** Throws `invalid_argument` unless a release works in a cluster of this format. */
+export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'version'>, clusterFormat: number): void {
+  const misfit = formatMisfit(clusterFormat, format);
+  if (misfit === undefined) return;
+  const between = `Upgrade to a release with format ${clusterFormat + 1} first, and run photoncloud-ctl upgrade --finish`;
+  throw new PhotonError('invalid_argument', `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`, {
+    next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : between}`,
+  });
+}
+
+/** The machines that do not run the release yet; in reverse order if it is older than all. `releases`: one for each architecture. */
+export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
+  machines: readonly M[],
+  releases: readonly R[],
+  clusterFormat: number,
+): Switch<M, R>[] {
+  const releaseFor = (arch: Architecture, nodeId: string): R => {
+    const found = releases.find((release) => release.arch === arch);
+    if (found) return found;
+    throw new PhotonError('invalid_argument', `node/${nodeId} needs a package for ${arch}`, { next: 'Name one for each architecture' });
+  };
+  const switches = inOrder(machines)
+    .map(({ from, machine }) => ({ machine, from, to: releaseFor(from.arch, machine.nodeId) }))
+    .filter(({ from, machine, to }) => from.id !== to.id || machine.isOnTrial);
+  for (const { to } of switches) checkFit(to, clusterFormat);
+  return switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0) ? switches.reverse() : switches;
+}
+
+/** Throws `invalid_argument` unless the packages are of one release. */
+export function checkPackages(releases: readonly ReleaseInfo[]): void {
+  const ids = [...new Set(releases.map(({ id }) => id))];
+  if (ids.length > 1)
+    throw new PhotonError('invalid_argument', `the packages are of different releases: ${ids.join(', ')}`, {
+      expected: 'one package of the same release for each architecture',
+    });
+}
+
+/** The machines that export the store first: all that can, so that one that lies cannot prevent it. Throws `unsupported` if none can. */
+export function planExports<M extends Installed>(machines: readonly M[]): M[] {
+  const able = machines.filter(({ canExport }) => canExport);
+  if (able.length > 0) return able;
+  throw new PhotonError('unsupported', `could not export the store: no node has a controller with ${installPaths.ca}`, {
+    next: 'Nothing was changed. Export it yourself, and upgrade each machine with its package manager',
+  });
+}
+
+/** Only the machines with the newest version return, so that an interrupted rollback can be repeated. */
+export function planRollback<M extends Installed>(machines: readonly M[], clusterFormat: number): Switch<M>[] {
+  const all = inOrder(machines).reverse();
+  return all
+    .filter(({ from }) => all.every((other) => compareVersions(other.from.version, from.version) <= 0))
+    .map(({ from, machine }) => {
+      const to = machine.previous;
+      if (!to || compareVersions(to.version, from.version) >= 0)
+        throw new PhotonError('invalid_argument', `node/${machine.nodeId} runs ${from.version}, and keeps no older release`, {
+          next: 'Nothing was changed. To install one: photoncloud-ctl upgrade FILE',
+        });
+      checkFit(to, clusterFormat);
+      return { machine, from, to };
+    });
+}
+
+/** Throws `conflict` if a machine may still return to its previous release. */
+export function checkNoTrial(machines: readonly Installed[]): void {
+  const machine = machines.find(({ isOnTrial }) => isOnTrial);
+  if (machine)
+    throw new PhotonError('conflict', `the new release of node/${machine.nodeId} is not ready yet`, {
+      next: 'Nothing was changed. Complete the upgrade first: photoncloud-ctl upgrade FILE',
+    });
+}

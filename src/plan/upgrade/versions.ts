@@ -1,0 +1,21 @@
+// Finds which versions the programs of a cluster report.
+import type { ParsedEntry } from '#model/entry.ts';
+import { compareVersions } from './upgrade.ts';
+
+/** The programs with one version, such as `node/one` and `controller/c-4b1e90aa`. */
+export interface VersionInUse {
+  version: string;
+  programs: string[];
+}
+
+/** Of the living agents and controllers, the newest version first. */
+export function versionsIn(all: readonly ParsedEntry[]): VersionInUse[] {
+  const reports = all.flatMap((one) => {
+    if (!one.ok || (one.kind !== 'liveness' && one.kind !== 'controller')) return [];
+    const program = `${one.kind === 'liveness' ? 'node' : 'controller'}/${Object.values(one.ids).join('/')}`;
+    return [{ program, version: one.entry.record.version }];
+  });
+  return [...Map.groupBy(reports, ({ version }) => version)]
+    .map(([version, some]) => ({ version, programs: some.map(({ program }) => program) }))
+    .sort((one, other) => compareVersions(other.version, one.version));
+}

@@ -119,6 +119,7 @@ test('add moves the store to three machines without a failed request, and contin
   });
   assert.match(await one.read('/etc/photoncloud/controller.toml'), /# mine/);
   assert.match(await three.read('/etc/photoncloud/controller.toml'), /level = "info"/);
+  assert.equal(await three.read('/etc/photoncloud/ca/recovery.key'), await one.read('/etc/photoncloud/ca/recovery.key'));
   await one.must('ls /var/lib/photoncloud-store.old-*/*; ! systemctl start photoncloud-chainfire');
   await two.must('systemd-analyze security --threshold=30 photoncloud-etcd; pgrep -u photoncloud-etcd');
   await four.must('test ! -e /etc/photoncloud/ca');
@@ -165,6 +166,16 @@ test('when the lost machine returns, it boots without a quorum, and remove delet
   assert.equal((await one.run('ls /etc/photoncloud /etc/systemd/system | grep -E "^ca$|etcd|controller|prod"')).stdout, '');
   assert.match(await succeeds(one, 'install --dry-run'), /no changes are needed/);
   await waitFor('its agent', async () => /node-1 +active +active +alive/.test(await asAnna('status')));
+});
+
+test('a running member is replaced by a machine with an installed etcd', async () => {
+  await copyTo(one, '/usr/bin/etcd', '/usr/bin/etcd');
+  await one.must('chmod 755 /usr/bin/etcd');
+  await underLoad(async () => {
+    assert.doesNotMatch(await succeeds(two, 'control-plane remove node-3'), /could not/);
+    assert.match(await succeeds(two, 'control-plane add node-1 --allow-old-etcd'), /survives the loss of 1 machine/);
+  });
+  await three.must('test ! -e /etc/photoncloud/ca; test ! -e /var/lib/photoncloud-etcd');
 });
 
 test('sync takes the members through a rotation of the CA', async () => {

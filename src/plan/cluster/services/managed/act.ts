@@ -90,6 +90,9 @@ function makeRoom({ managed }: Pass, slot: number, living: readonly Occupant[]):
 
 function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
   if (living.some(({ view }) => sharesData(managed, view))) return true;
+  // An app that gets no calls may still work, and its successor has no calls to take over.
+  const mayWorkUnseen = ({ state, view }: Occupant): boolean => state === 'misplaced' && !view.mayServe && view.record.started === true;
+  if (managed.service.update?.order === 'stop-first' && living.length > 0 && living.every(mayWorkUnseen)) return true;
   const moves = living.some(({ state }) => state === 'misplaced' || state === 'unstartable');
   return moves ? managed.update.max_surge === 0 : managed.update.order === 'stop-first';
 }

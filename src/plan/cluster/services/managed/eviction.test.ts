@@ -136,3 +136,15 @@ test('an instance that must never run twice moves only if it is known not to run
     }
   }
 });
+
+test('with stop-first, an app that still runs without its sidecar or its disk ends before its successor starts', () => {
+  for (const cause of [noSidecar, fullDisk]) {
+    const cluster = scene({ update: { order: 'stop-first' } }, { ...lost, reason_code: 'sidecar_down' });
+    const isAlone = (): void => assert.ok(cluster.instances('web').filter(({ state }) => state !== 'gone').length <= 1);
+    report(cluster, 'a', cause);
+    pass(cluster, 30, isAlone);
+    cluster.asleep.delete('a');
+    pass(cluster, 30, isAlone);
+    assert.equal(placesOf(cluster), 'b');
+  }
+});

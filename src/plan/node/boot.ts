@@ -22,9 +22,9 @@ function isWaiting(work: LocalInstance): boolean {
   return work.isResting === true && work.memory.endedWith === undefined && !isLeaving(work);
 }
 
-/** Where an instance of another node is called; undefined if it has no port. */
+/** Where an instance of another node is called; undefined if it has no port, or is not ready: another program may have its port. */
 export function calledAddressOf(record: ServiceInstance): { addr: string; port: number } | undefined {
-  return record.has_no_port ? undefined : { addr: record.ip, port: record.mesh_port ?? record.port };
+  return record.has_no_port || record.state !== 'ready' ? undefined : { addr: record.ip, port: record.mesh_port ?? record.port };
 }
 
 /** `steps` without the start of an instance that must wait for a dependency. */
@@ -58,7 +58,7 @@ function isMet(snapshot: NodeSnapshot, all: readonly LocalInstance[], { after = 
   };
   const isMetThere = ({ isReachable, record }: DependencyView): boolean => {
     if (record.state === 'completed') return true;
-    const hasStarted = record.started === true && !['rebooting', 'waiting_for_dependency'].includes(record.reason_code ?? '');
+    const hasStarted = record.started === true && !['node_lost', 'rebooting', 'waiting_for_dependency'].includes(record.reason_code ?? '');
     return isReachable && (record.state === 'ready' || (!needsReady && hasStarted));
   };
   return here.length + elsewhere.length === 0 || here.some(isMetHere) || elsewhere.some(isMetThere);

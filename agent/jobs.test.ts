@@ -95,6 +95,24 @@ test('a task that a reboot ended is reported, and not restarted', () =>
     assert.equal(bed.host.gate.counts.get('engine.start'), 1);
   }));
 
+for (const partition of ['none', 'refused'] as const)
+  test(`a task that exits with 0 because of a shutdown ${partition === 'none' ? 'with' : 'without'} the store has not succeeded`, () =>
+    withBed(async (bed) => {
+      await bed.cluster('node-1');
+      const { agent, client, life } = bed.run();
+      await assign(bed, common);
+      await untilRunning(bed);
+      client.setPartition(partition);
+      let isOver = false;
+      void agent.shutDown().then(() => (isOver = true));
+      await bed.clock.until(() => isOver, 120_000, 'the shutdown');
+      life.end();
+      bed.host.reboot();
+      bed.run();
+      const gone = await untilGone(bed);
+      assert.deepEqual([gone.exit_code, gone.reason_code], [undefined, 'task_stopped']);
+    }));
+
 test('a process whose exit code is unknown after a reboot counts as failed, with a reason', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');

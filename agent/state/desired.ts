@@ -19,6 +19,7 @@ import {
   desiredStateAfter,
   withBegun,
   withEnded,
+  withInterrupted,
   withoutGone,
   withResting,
 } from '#plan/node/memory.ts';
@@ -158,7 +159,7 @@ export class DesiredStateReader {
     const { files, paths, bootId } = this.#options;
     this.#isInEffect ||= await this.#mayUseSaved();
     if (!this.#desired || !this.#isInEffect) return;
-    const left = withoutGone(this.#desired, work, monotonicMs);
+    const left = withInterrupted(withoutGone(this.#desired, work, monotonicMs), work, monotonicMs);
     this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
     const text = JSON.stringify(this.#desired);
     if (text !== this.#keptText) {

@@ -114,7 +114,6 @@ export class SnapshotMaker {
       storeOutage,
       isFromLastBoot: reading.desired.isFromLastBoot ?? false,
       isShuttingDown,
-      resting: reading.desired.resting ?? {},
       dependencies,
       policy: interfaces.policy.rules(),
       ownPorts: ownPortsOf(config, interfaces, reading.desired.table),
@@ -134,8 +133,7 @@ export class SnapshotMaker {
       images: new Set(this.#context.images.keys()),
       ...this.#context.cleaner.view(reading.trustLevel === 'trusted'),
       memory: this.#memory,
-      begun: new Set(reading.desired.begun),
-      ended: reading.desired.ended ?? {},
+      ...runsOf(reading.desired),
       outputs: this.#context.outputs.kept(),
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
@@ -353,4 +351,9 @@ function waitsOf(executor: Executor<NodeAction>): Map<string, KeyWait> {
     waits.set(key, { remainingMs, failures, ...failureOf(error) });
   }
   return waits;
+}
+
+/** What the saved state knows about earlier runs of the apps. */
+function runsOf({ begun, ended = {}, interrupted = [], resting = {} }: StoreReading['desired']) {
+  return { begun: new Set(begun), ended, interrupted, resting };
 }

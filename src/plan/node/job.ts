@@ -21,14 +21,17 @@ type Seen = Pick<NodeSnapshot, 'begun' | 'outputs'>;
 export function taskEnd(
   { assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
   nowMs: number,
+  isInterrupted: boolean,
 ): TaskEnd | undefined {
   if (!assignment.job) return undefined;
   const seen = unit.known ? unit.value : undefined;
-  return memory.taskEnd ?? (seen?.state === 'exited' ? endOf(seen, nowMs) : undefined);
+  return memory.taskEnd ?? (seen?.state === 'exited' ? endOf(seen, nowMs, isInterrupted) : undefined);
 }
 
-function endOf(unit: Unit, nowMs: number): TaskEnd {
+function endOf(unit: Unit, nowMs: number, isInterrupted: boolean): TaskEnd {
   const { exitCode, endedAt } = unit;
+  // It may exit with 0 before its work is done.
+  if (isInterrupted) return { endedAtMs: endedAt ?? nowMs, reason: reasonOf('task_stopped') };
   return {
     endedAtMs: endedAt ?? nowMs,
     ...(exitCode !== undefined && { exitCode }),

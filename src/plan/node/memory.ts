@@ -27,6 +27,8 @@ export interface DesiredState {
   untouched?: string[];
   /** `service/instance` of tasks whose unit was seen: no other unit is created for them. */
   begun?: string[];
+  /** Those of them that the agent has stopped for a shutdown or an outage. */
+  interrupted?: string[];
   /** Exit codes of apps that stay ended, by `service/instance`. */
   ended?: Record<string, number>;
   /** Set if it was saved before this boot, and the agent has not trusted the store since. */
@@ -81,6 +83,7 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     leaving: [...leaving.values()].sort((a, b) => (instanceName(a) < instanceName(b) ? -1 : 1)),
     ...(untouched.length > 0 && { untouched: untouched.sort() }),
     ...(before?.begun && { begun: before.begun }),
+    ...(before?.interrupted && { interrupted: before.interrupted }),
     ...(before?.ended && { ended: before.ended }),
     ...(Object.keys(resting).length > 0 && { resting }),
     ...(grants.length > 0 && { grants }),
@@ -125,6 +128,15 @@ export function withBegun(desired: DesiredState, work: readonly LocalInstance[])
   return begun.length > 0 ? { ...rest, begun } : rest;
 }
 
+/** Adds the tasks that the agent stops now: their end may be reported only after the boot. */
+export function withInterrupted(desired: DesiredState, work: readonly LocalInstance[], monotonicMs: number): DesiredState {
+  const { interrupted: before = [], ...rest } = desired;
+  const tasks = work.filter((one) => one.assignment.job && (before.includes(one.name) || phaseOf(one, monotonicMs) === 'halting'));
+  const interrupted = tasks.map(({ name }) => name);
+  if (sameJson(interrupted, before)) return desired;
+  return interrupted.length > 0 ? { ...rest, interrupted } : rest;
+}
+
 /** Notes the apps that stay ended. */
 export function withEnded(desired: DesiredState, work: readonly LocalInstance[]): DesiredState {
   const { ended: before = {}, ...rest } = desired;
@@ -136,7 +148,10 @@ export function withEnded(desired: DesiredState, work: readonly LocalInstance[])
 
 /** Memory of each instance after this snapshot. Calls `chance` once for each exited unit. */
 export function remember(
-  snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended'>,
+  snapshot: Pick<
+    NodeSnapshot,
+    'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended' | 'interrupted'
+  >,
   work: readonly LocalInstance[],
   probes: ReadonlyMap<string, ProbeState>,
   chance: () => number,
@@ -163,7 +178,7 @@ export function remember(
     if (crash) memory.crash = crash;
     const address = addresses.get(one.name);
     if (address !== undefined) memory.address = address;
-    const end = taskEnd(one, snapshot.nowMs);
+    const end = taskEnd(one, snapshot.nowMs, snapshot.interrupted?.includes(one.name) === true);
     if (end) memory.taskEnd = end;
     if (!isLeaving(one)) Object.assign(memory, endAfter(snapshot, one, restarting !== undefined));
     const mayStayEnded = memory.endedWith !== undefined || memory.watch === 'undecided';

@@ -348,6 +348,8 @@ export interface NodeSnapshot {
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */
   begun: ReadonlySet<string>;
+  /** As in `DesiredState`. */
+  interrupted?: readonly string[];
   /** The saved exit codes of apps that stay ended, by `service/instance`. */
   ended?: Readonly<Record<string, number>>;
   /** Tasks whose last output is in the store, or could not be saved there for too long. */

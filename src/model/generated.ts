@@ -1133,7 +1133,7 @@ export interface ClusterMeta {
      */
     restored_at: string;
     /**
-     * The node that wrote the backup.
+     * The lost node: the one that the new machine replaces, else the one that wrote the backup.
      */
     node_id?: string;
     /**

@@ -12,7 +12,7 @@ export interface UpgradeState {
   /** Of the cluster. */
   format: number;
   /** Those that have had an agent. */
-  nodes: Pick<Node, 'ip' | 'machine_id' | 'node_id'>[];
+  nodes: Pick<Node, 'ip' | 'joined_from' | 'machine_id' | 'node_id'>[];
   versions: VersionInUse[];
 }
 
@@ -24,8 +24,14 @@ export async function readUpgradeState(context: OpContext): Promise<UpgradeState
   const nodes: UpgradeState['nodes'] = [];
   for (const found of await listKind(context, 'node')) {
     const record = (entryOf(found) ?? (await readValid(context, 'node', idsOfFound(found)))).record as Node;
-    const { ip, machine_id: machineId, node_id: id, state = 'pending' } = record;
-    if (state !== 'pending' || alive.has(id)) nodes.push({ ip, node_id: id, ...(machineId !== undefined && { machine_id: machineId }) });
+    const { ip, joined_from: caller, machine_id: machineId, node_id: id, state = 'pending' } = record;
+    if (state !== 'pending' || alive.has(id))
+      nodes.push({
+        ip,
+        node_id: id,
+        ...(machineId !== undefined && { machine_id: machineId }),
+        ...(caller !== undefined && { joined_from: caller }),
+      });
   }
   return { format, nodes, versions: versionsIn([...liveness, ...controllers]) };
 }

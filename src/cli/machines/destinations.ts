@@ -24,26 +24,32 @@ export function rememberDestination(destinations: Destinations, node: Machine, d
   return diskFiles.write(fileOf(destinations, node), destination, 0o600);
 }
 
+/** Compare all of it: a node may report any text as its machine id, also a part of another one. */
+export async function machineIdOf(shell: RootShell): Promise<string> {
+  // A login script may print lines first.
+  return (await shell.run('echo; cat /etc/machine-id')).trim().split('\n').at(-1) ?? '';
+}
+
 /**
  * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the node's address as `sshUser`.
- * Throws `conflict` if another machine answers, and as `openShell`.
+ * Throws `conflict` if the node has only stated its address or another machine answers, and as `openShell`.
  */
 export async function openNodeShell(
   context: ShellContext & Destinations,
-  { ip, machine_id: machineId, node_id: nodeId }: Pick<Node, 'ip' | 'machine_id' | 'node_id'>,
+  node: Machine & Pick<Node, 'ip' | 'joined_from'>,
   sshUser?: string,
 ): Promise<RootShell> {
+  const { ip, joined_from: caller = ip, machine_id: machineId, node_id: nodeId } = node;
+  const remembered = await diskFiles.read(fileOf(context, node));
+  if (caller !== ip && remembered === undefined)
+    throw new PhotonError('conflict', `no controller has verified that node/${nodeId} is at ${ip}`, {
+      next: `If it is, remove joined_from: photoncloud-ctl edit node ${nodeId}. Otherwise delete the node`,
+    });
   const byAddress = sshUser === undefined ? ip : `${sshUser}@${ip}`;
-  const isHere = await isOwnAddress(ip);
-  const shell = await openShell(
-    context,
-    isHere
-      ? undefined
-      : ((await diskFiles.read(fileOf(context, { node_id: nodeId, ...(machineId !== undefined && { machine_id: machineId }) }))) ??
-          byAddress),
-  );
+  const isHere = caller === ip && (await isOwnAddress(ip));
+  const shell = await openShell(context, isHere ? undefined : (remembered ?? byAddress));
   try {
-    if (machineId === undefined || (await shell.run('cat /etc/machine-id')).includes(machineId)) return shell;
+    if (machineId === undefined || (await machineIdOf(shell)) === machineId) return shell;
     throw new PhotonError('conflict', `this is not the machine of node/${nodeId}: it has another machine id`, {
       where: shell.name,
       next: `If it was reinstalled: photoncloud-ctl node add HOST --node ${nodeId} --replace`,

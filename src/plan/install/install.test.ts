@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { parseSubnet, type Subnet } from '#plan/shared/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
+import { startablePrograms } from './machine.ts';
 
 const all = ['photoncloud-chainfire', 'photoncloud-controller', 'photoncloud-agent'] as const;
 const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);
@@ -139,4 +140,9 @@ test('ufw gets the rules that it lacks, and another firewall gets none', () => {
   const proxmox = plan({ firewall: { name: 'pve-firewall' } });
   assert.match(proxmox.text, /^warn: pve-firewall is active, and keeps its rules/);
   assert.equal(proxmox.find('open_firewall'), undefined);
+});
+
+test('with the settings of etcd, the embedded store does not start', () => {
+  assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-agent']), ['photoncloud-chainfire', 'photoncloud-agent']);
+  assert.deepEqual(startablePrograms(['photoncloud-chainfire', 'photoncloud-etcd']), ['photoncloud-etcd']);
 });

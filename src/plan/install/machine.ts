@@ -41,6 +41,10 @@ const portsOf: Partial<Record<UnitProgram, number[]>> = {
 export const failure = (message: string, advice: string): Trouble => ({ result: 'fail', message, advice });
 export const warning = (message: string, advice: string): Trouble => ({ result: 'warn', message, advice });
 
+/** Of the programs with settings. A move to etcd that has failed leaves both stores enabled, but systemd starts only one. */
+export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgram[] =>
+  configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
+
 export function planMachine(facts: MachineFacts, role: MachineRole): Planned<MachineChange> {
   const parts: Partial<Planned<MachineChange>>[] = [
     { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment } from '#model/generated.ts';
 import { unrecordedView } from '#plan/node/certificates/replacement.ts';
-import { nodeToTakeOver, readNodeState, restoreRisks } from './restore.ts';
+import { lostNodeId, nodeToTakeOver, readNodeState, restoreRisks } from './restore.ts';
 
 const nodes = [
   { node_id: 'first', ip: '10.0.0.1', machine_id: 'm1' },
@@ -18,6 +18,17 @@ test("a new first machine takes over a node by its machine id or address, and by
   assert.equal(taken('new', '10.0.0.1', 'm9'), 'first');
   assert.equal(taken('first', '10.0.0.9', 'm9'), 'first');
   assert.equal(taken('debian', '10.0.0.9', 'm9'), undefined);
+});
+
+test('a node that has only stated the address of the new first machine is not taken over', () => {
+  const claiming = { node_id: 'evil', ip: '10.0.0.1', joined_from: '10.0.0.6' };
+  assert.equal(nodeToTakeOver([claiming, ...nodes], { hostname: 'new', ip: '10.0.0.1', machineId: 'm9' }, 'first')?.node_id, 'first');
+});
+
+test('a node that a new machine takes over has lost its data, also if another node has written the backup', () => {
+  assert.equal(lostNodeId(nodes[1], 'm9', 'first'), 'debian');
+  assert.equal(lostNodeId(nodes[1], 'm2', 'first'), 'first');
+  assert.equal(lostNodeId(undefined, 'm9', 'first'), 'first');
 });
 
 test('a restore needs no confirmation only if all nodes run what the backup knows, and no data is missing', () => {

@@ -21,18 +21,23 @@ export interface NodeState {
 
 /**
  * The node whose place the new first machine takes: itself, else the node with its address, else the lost one if it has its host name.
- * `lostId`: the node that wrote the backup. Other nodes may be running, whatever their names.
+ * `writerId`: the node that wrote the backup. Other nodes may be running, whatever their names.
  */
 export function nodeToTakeOver(
   nodes: readonly Node[],
   { hostname, ip, machineId }: { hostname: string; ip: string; machineId: string },
-  lostId: string | undefined,
+  writerId: string | undefined,
 ): Node | undefined {
   return (
     nodes.find((node) => node.machine_id === machineId) ??
-    nodes.find((node) => node.ip === ip) ??
-    nodes.find(({ node_id: id }) => id === lostId && id === nodeIdOf(hostname))
+    nodes.find((node) => node.ip === ip && (node.joined_from ?? ip) === ip) ??
+    nodes.find(({ node_id: id }) => id === writerId && id === nodeIdOf(hostname))
   );
+}
+
+/** The node whose volumes are gone: the one that another machine takes over, else the writer of the backup. With etcd, they may differ. */
+export function lostNodeId(taken: Node | undefined, machineId: string, writerId: string | undefined): string | undefined {
+  return taken && taken.machine_id !== machineId ? taken.node_id : writerId;
 }
 
 /** The node's record at another address. */

@@ -35,10 +35,13 @@ export async function ownRelease(): Promise<Release | undefined> {
 /** The release that the units run; undefined before the first installation. */
 export const currentRelease = (): Promise<Release | undefined> => readRelease(installPaths.current);
 
+/** Only root can open it: any user could lock the directory, and so block an upgrade and its revert. */
+const releasesLock = `${installPaths.releases}/.lock`;
+
 /** The script that keeps a release. `fill` is a command that writes its files to the directory `$new`; it does not run if they exist. */
 export function keepScript(id: string, fill: string): string {
   return `set -e; umask 022; dir=${installPaths.releases}/${id}; new=${installPaths.releases}/.new
-    mkdir -p ${installPaths.releases}; exec 9<${installPaths.releases}; flock 9
+    mkdir -p ${installPaths.releases}; umask 077; exec 9>>${releasesLock}; umask 022; flock 9
     [ -d "$dir" ] || { rm -rf "$new"; ${fill}; chown -R 0:0 "$new"; chmod -R u=rwX,go=rX "$new"; sync -f "$new"; mv "$new" "$dir"; }`;
 }
 
@@ -82,7 +85,7 @@ export async function pruneReleases(): Promise<void> {
   const unused = (await readdir(releases)).filter((id) => isReleaseId(id) && !kept.has(id));
   // With the lock and the directory of `keepScript`: a release that is half removed must not keep its name.
   const script = 'set -e; cd "$0"; for id; do rm -rf .new; mv "$id" .new; rm -rf .new; done';
-  await runProgram('flock', [releases, 'sh', '-c', script, releases, ...unused]);
+  await runProgram('flock', [releasesLock, 'sh', '-c', script, releases, ...unused]);
 }
 
 export const unitFileOf = (program: UnitProgram): string => join(installPaths.units, `${program}.service`);

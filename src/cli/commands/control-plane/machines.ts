@@ -8,7 +8,7 @@ import { installPaths } from '#model/installation.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { Context } from '#cli/context.ts';
-import { type Destinations, openNodeShell } from '#cli/machines/destinations.ts';
+import { type Destinations, machineIdOf, openNodeShell } from '#cli/machines/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Steps } from './steps.ts';
 
@@ -55,8 +55,8 @@ export class Machines {
     if (named) return named.ip;
     const shell = await openShell(this.#context, name);
     this.#shells.set(name, shell);
-    const said = await shell.run('cat /etc/machine-id');
-    const node = nodes.find(({ machine_id: id }) => id !== undefined && said.includes(id));
+    const said = await machineIdOf(shell);
+    const node = nodes.find(({ machine_id: id }) => id === said);
     if (!node) throw noNode(name);
     this.#destinations.set(node.ip, name);
     return node.ip;

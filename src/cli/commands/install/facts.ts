@@ -6,7 +6,7 @@ import { release } from 'node:os';
 import { basename } from 'node:path';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/installation.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
-import { daemonJson } from '#plan/install/machine.ts';
+import { daemonJson, startablePrograms } from '#plan/install/machine.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -24,9 +24,11 @@ async function select<T>(items: readonly T[], isSelected: (item: T) => Promise<b
   return items.filter((_, at) => answers[at]);
 }
 
+const configuredPrograms = (): UnitProgram[] => unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings));
+
 /** The programs that systemd starts at each boot, in the order of their start. */
 export async function enabledPrograms(): Promise<UnitProgram[]> {
-  return hasSystemd() ? select(unitProgramNames, async (program) => (await readUnitState(program)).isEnabled) : [];
+  return hasSystemd() ? select(startablePrograms(configuredPrograms()), async (program) => (await readUnitState(program)).isEnabled) : [];
 }
 
 export async function readMachine(): Promise<MachineFacts> {
@@ -48,7 +50,7 @@ export async function readMachine(): Promise<MachineFacts> {
     networks: await hostSubnets(),
     freeBytes: bavail * bsize,
     isClockSynchronized: clock === undefined ? undefined : clock.trim() === 'yes',
-    configured: unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings)),
+    configured: configuredPrograms(),
     running: hasRelease ? await select(unitProgramNames, isRunning) : [],
     hasRelease,
   };

@@ -13,7 +13,7 @@ import { readRestore } from '#ops/restore.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
-import { atAddress, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
+import { atAddress, lostNodeId, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
@@ -99,8 +99,9 @@ async function fillStore(context: Context, { head, store }: OpenedBackup, machin
 
 async function markRestored(admin: Context, head: BackupHead, { hasJoined, ip }: { ip: string; hasJoined: boolean }): Promise<void> {
   const [restored, machineId] = [await readRestore(admin), await readMachineId()];
-  const lostId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
-  const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, lostId);
+  const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
+  const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
+  const lostId = lostNodeId(own, machineId, writerId);
   // `install` then joins as this node.
   if (own) await changeRecord(admin, 'node', [own.node_id], (node) => ({ ...atAddress(node, ip), machine_id: machineId }));
   const restore: Restore = {

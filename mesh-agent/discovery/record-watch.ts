@@ -169,7 +169,9 @@ export class Records {
       if (change.relisted || change.changes.length > 0) void this.#check();
       return;
     }
-    if (known.memory) known.memory = { ...known.memory, revision: Math.max(known.memory.revision, change.revision) };
+    // Without a change, the revision is the mirror's, which may still be that of the store before a restore.
+    if (known.memory && change.changes.length > 0)
+      known.memory = { ...known.memory, revision: Math.max(known.memory.revision, change.revision) };
     const records = updates.filter(({ key }) => key !== this.#historyKey);
     for (const { key, after } of records) if (after) this.#take(key, after.value);
     if (records.length > 0) this.#options.onChange();

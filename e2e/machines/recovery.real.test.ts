@@ -109,6 +109,12 @@ test('a wrong key, a changed file and a forged file are refused, and nothing is 
   await spare.write('/tmp/backup.age', encrypt(plain));
 });
 
+test('a node whose store works cannot be pointed at another one', async () => {
+  const { code, stderr } = await worker.run(`photoncloud-ctl --cluster prod machine reconnect ${spare.ip}`);
+  assert.equal(code, 4);
+  assert.match(stderr, /still follows the store/);
+});
+
 test('after the first machine is lost, a new one restores the cluster, and unknown instances keep running', async () => {
   await cluster.first.must(`photoncloud-ctl node add root@${late.ip} --labels zone=b`);
   await cluster.admin.apply([serviceOn('a', 'newer'), serviceOn('b', 'remote')], '--wait');

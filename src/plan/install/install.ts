@@ -31,8 +31,8 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   const isRestore = request.backupAt !== undefined;
   // A restore stops all programs.
   const running = isRestore ? [] : facts.running;
-  const isNew =
-    isRestore || (!files.hasStore && (files.hasUnfinishedStore || (!files.hasKeys && !configured.includes('photoncloud-agent'))));
+  const isUnused = !files.hasStore && !configured.includes('photoncloud-agent');
+  const isNew = isRestore || (isUnused && (files.hasUnfinishedStore || !files.hasKeys));
   const isFirst = isNew || files.hasStore;
   const runs: Partial<Record<UnitProgram, boolean>> = {
     'photoncloud-chainfire': isFirst,

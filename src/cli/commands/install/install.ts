@@ -95,7 +95,7 @@ async function clusterOf(
   restoredId: string | undefined,
 ): Promise<Pick<Installation, 'clusterId' | 'endpoints' | 'ip'>> {
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
-  const file = existsSync(unfinishedStore) ? undefined : files.find((one) => existsSync(one));
+  const file = existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((one) => existsSync(one));
   const known = file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
   const other = [known?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
   if (restoredId !== undefined && other !== undefined)

@@ -40,7 +40,8 @@ export async function whyUnready(release: Release, programs: readonly UnitProgra
   return programs.includes('photoncloud-agent') ? whySidecarsPending(release) : undefined;
 }
 
-async function askReadiness(program: UnitProgram): Promise<string | undefined> {
+/** Why a program is not ready; undefined if it is. */
+export async function askReadiness(program: UnitProgram): Promise<string | undefined> {
   const byDefault = healthPorts[program];
   if (byDefault === undefined) return undefined;
   const health = (await readTable(unitPrograms[program].settings))['health'] as Partial<HealthSection> | undefined;

@@ -19,6 +19,7 @@ import { StoreCa } from '#cli/commands/store/certificates.ts';
 import { writeMemberCertificate } from '#cli/commands/store/members.ts';
 import { asUser } from './access.ts';
 import type { InstallHost } from './command.ts';
+import { askReadiness } from './readiness.ts';
 import { changeSettings } from './settings.ts';
 
 const [store, etcd, controller, agent] = [
@@ -35,6 +36,7 @@ export async function reconnectMachine({ terminal }: InstallHost, clusterId: str
   if ((cluster as ClusterSection).cluster_id !== clusterId)
     throw new PhotonError('invalid_argument', `this machine is no node of the cluster ${clusterId}`);
   const paths = pathsOf(String(dataDir));
+  if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, ip);
   await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
   await pointSettings(clusterId, ip, isFirst);
   // Always: a previous run may have ended after it changed the files.
@@ -42,6 +44,16 @@ export async function reconnectMachine({ terminal }: InstallHost, clusterId: str
   const state: NodeState = { node_id: (node as { node_id: string }).node_id, workloads: await readWorkloads(paths) };
   terminal.out(`${JSON.stringify(state)}\n`);
   return exitCodes.done;
+}
+
+/** A restore that was only a practice must not take the nodes from the real cluster. */
+async function refuseWorkingNode(endpoints: readonly string[], ip: string): Promise<void> {
+  if (endpoints.includes(clientUrl(ip)) || (await askReadiness(agent)) !== undefined) return;
+  for (const endpoint of endpoints)
+    if ((await testHandshake(endpoint, {})).answer === 'refused')
+      throw new PhotonError('conflict', `this node still follows the store at ${endpoint}, which works`, {
+        next: 'If the restored cluster is to replace it, stop that store first',
+      });
 }
 
 /** Gives the store a certificate for this address. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
-import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitUsers } from '#model/installation.ts';
+import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitPrograms, unitUsers } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
@@ -20,6 +20,8 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   const release = await requireRelease();
   requireRoot();
   const data = await dataPaths();
+  if (existsSync(unitPrograms['photoncloud-etcd'].settings))
+    terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
   if (!yes) await confirm(terminal, purge ? data : undefined);
   await endTrial();
   // Removing a unit lets systemd read its files again.
@@ -48,7 +50,10 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
 async function dataPaths(): Promise<string[]> {
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   const lib = dirname(installPaths.store);
-  const ofUnits = (await diskFiles.list(lib)).filter((name) => name.startsWith('photoncloud-')).map((name) => join(lib, name));
+  // With the copies that a move or a restore has renamed.
+  const dirs: string[] = [installPaths.store, installPaths.controller, installPaths.exports, etcdPaths.data];
+  const isOurs = (path: string): boolean => dirs.includes(path.replace(/\.(new|(old|before-restore)-\d+)$/, ''));
+  const ofUnits = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isOurs);
   // A directory that the operator has chosen may have other files too.
   const ofAgent = typeof dataDir === 'string' && basename(dataDir).includes('photoncloud') ? [dataDir] : [];
   return [...new Set([...ofAgent, ...ofUnits, etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));

@@ -8,10 +8,10 @@ import { after, afterEach, before, test } from 'node:test';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, type Manifest, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster } from './cluster.ts';
+import { type InstalledCluster, installCluster, installPrograms } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
-import { trustSsh } from './packages.ts';
+import { copyTo, trustSsh } from './packages.ts';
 
 let cluster: InstalledCluster;
 let worker: Machine;
@@ -36,6 +36,11 @@ const serviceOn = (zone: string, name: string): Manifest =>
 
 async function addUser(machine: Machine): Promise<void> {
   await machine.must(`useradd --create-home ${user}; echo '${user} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/${user}`);
+}
+
+async function setAddress(machine: Machine, ip: string): Promise<void> {
+  await machine.must(`ip addr del ${machine.ip}/24 dev eth0; ip addr add ${ip}/24 dev eth0
+    ip route replace default via ${cluster.net.address(254)}`);
 }
 
 before(async () => {
@@ -155,9 +160,7 @@ test('one command follows a new address of the first machine, and no request has
   const ip = cluster.net.address(50);
   await ctl('node label spare zone=c');
   await ctl('apply -f - --wait', JSON.stringify({ kind: 'Service', ...serviceOn('c', 'moved') }));
-  await spare.must(
-    `ip addr del ${spare.ip}/24 dev eth0; ip addr add ${ip}/24 dev eth0; ip route replace default via ${cluster.net.address(254)}`,
-  );
+  await setAddress(spare, ip);
   assert.equal(
     await ctl(`cluster reconnect --ip ${ip} --ssh-user root`),
     ['spare', 'late', 'worker'].map((id) => `node/${id} uses ${ip}\n`).join(''),
@@ -179,4 +182,28 @@ test('a machine that has lost only its store restores it in place, and continues
   assert.match(await ctl('cluster reconnect --ssh-user root'), /the cluster continues/);
   await ctl('scale last=2 --wait');
   assert.equal(await running(spare), before);
+});
+
+test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {
+  const { first } = cluster;
+  await copyTo(spare, '/usr/bin/etcd', '/tmp/etcd');
+  await Promise.all([
+    ctl('control-plane add worker late --ssh-user root --etcd /tmp/etcd --allow-old-etcd'),
+    first.reinstall().then(() => installPrograms(first)),
+  ]);
+  await ctl('cluster backup /tmp/etcd.age');
+  await first.write('/tmp/etcd.age', await bytesOf(spare, '/tmp/etcd.age'));
+  const before = await running(worker, 'web');
+  await spare.cutPower();
+  await setAddress(first, cluster.net.address(50));
+  await trustSsh(first, [worker, late]);
+  await first.must('photoncloud-ctl install --no-ingress --restore /tmp/etcd.age', { input: recoveryKey });
+  await first.must('photoncloud-ctl cluster reconnect; photoncloud-ctl cluster confirm-restore');
+  await first.must('photoncloud-ctl scale again=2 --wait');
+  // With the address of the lost node, the machine has taken its place.
+  await answers('moved.example');
+  assert.equal((await worker.run('systemctl is-active photoncloud-etcd photoncloud-controller')).stdout, 'inactive\ninactive\n');
+  await worker.must('test -d /var/lib/photoncloud-etcd.before-restore-*/member');
+  assert.match(await worker.must('photoncloud-ctl install --dry-run'), /no changes are needed/);
+  assert.equal(await running(worker, 'web'), before);
 });

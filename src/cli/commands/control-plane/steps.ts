@@ -69,7 +69,9 @@ async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Troubl
   const version = /^etcd Version: (\d+\.\d+\.\d+)/.exec((program && (await outputOf(program, '--version'))) ?? '')?.[1];
   if (version !== undefined) return { troubles, version };
   const why = program === undefined ? 'etcd is not installed' : `${isGiven ? 'the given file' : program} does not run here as etcd`;
-  return { troubles: [...troubles, failure(why, 'install etcd, or name the program for this architecture with --etcd FILE')] };
+  return {
+    troubles: [...troubles, failure(why, 'get a current release of etcd for this architecture, and name its program with --etcd FILE')],
+  };
 }
 
 function share(_: Here, _input: object): Promise<files.Shared> {

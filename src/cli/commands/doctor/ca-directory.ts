@@ -11,6 +11,7 @@ import { secretsBelow } from './key-files.ts';
 /** Throws if the directory can't be read. */
 export async function gatherAuthorities(path: string, passphrase: string | undefined): Promise<DirectoryFacts> {
   const { uid } = await stat(path);
+  await access(path, constants.R_OK);
   const generations: DirectoryFacts['generations'] = new Map(
     await Promise.all(
       (await listGenerations(path)).map(async (caId) => [caId, await known(() => problemOf(join(path, caId), passphrase))] as const),

@@ -283,7 +283,8 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
   // Parts that have just started may need a moment.
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
-    troubles = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ result }) => result !== 'pass') as Trouble[];
+    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(({ result }) => result !== 'pass');
+    troubles = found.map((one) => ({ ...one, message: `${one.check}: ${one.message}` })) as Trouble[];
     return performance.now() > until || troubles.every(({ result }) => result !== 'fail') || undefined;
   });
   if (printTroubles(terminal, troubles)) return exitCodes.failed;

@@ -5,7 +5,8 @@ import { programs } from '#build.ts';
 import { describeProgram } from '#cli/program.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
-const escape = (text: string): string => text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll(/^[.']/gm, '\\&$&');
+const escape = (text: string): string =>
+  text.replaceAll('…', '...').replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll(/^[.']/gm, '\\&$&');
 const verbatim = (text: string): string => `.nf\n${escape(text.trim())}\n.fi\n`;
 
 /** The pages in roff, by program. */

@@ -282,8 +282,9 @@ class Exchange implements RequestUser, AnswerUser {
   #finish(result: ExchangeResult): void {
     if (this.#done) return;
     this.#done = true;
-    this.#options.silence?.ended(this, false);
+    // First: after an exception, nothing would end the call.
     this.#resolve(result);
+    this.#options.silence?.ended(this, false);
     this.#options.downstream.countUnread();
   }
 }

@@ -6,6 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import { hostSubnets, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { restoreDockerChains } from '#platform/system/local-calls.ts';
 import { engineError, statusOf, wordsOf } from './errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/shared/subnet.ts';
@@ -179,6 +180,8 @@ export class DockerNetworks implements NetworkStore {
       if (/overlap|conflicts with network|already in use/i.test(wordsOf(error))) return undefined;
       const existing = statusOf(error) === 409 ? await this.#existing(name) : undefined;
       if (existing) return existing;
+      // After a flush that no agent has seen. The next attempt then succeeds.
+      if (/No chain\/target\/match/.test(wordsOf(error))) await restoreDockerChains().catch(() => undefined);
       const failure = engineError(error, `create network ${name}`);
       throw ipv6 && failure.code === 'engine_failed' ? withoutIpv6(failure) : failure;
     }

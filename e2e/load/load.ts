@@ -126,6 +126,9 @@ export async function startLoad(options: LoadOptions, collector: Collector): Pro
       const until = Date.now();
       worker.postMessage('stop');
       const { sent, reconnected } = await ended;
+      const done = sent.filter(({ id, failure }) => id !== undefined && failure === undefined);
+      // On a lossy cable, an app's report arrives after its answer. Those that never arrive are listed below.
+      await waitFor('the reports of all POSTs', () => done.every(({ id = '' }) => collector.counts.has(id))).catch(() => undefined);
       const rows = operations.map(({ name, from, to }, at) => {
         // Includes the time until the next operation, because the effects may come late.
         const end = operations[at + 1]?.from ?? Math.max(to, until);
@@ -136,7 +139,6 @@ export async function startLoad(options: LoadOptions, collector: Collector): Pro
           collector,
         );
       });
-      const done = sent.filter(({ id, failure }) => id !== undefined && failure === undefined);
       const notExecuted = done.flatMap(({ id = '' }) => (collector.counts.has(id) ? [] : [id]));
       return { rows, failed: sent.filter(({ failure }) => failure !== undefined), reconnected, notExecuted };
     },

@@ -4,6 +4,7 @@
 // machine that has joined, it does nothing. If the controllers refuse the machine's certificate, it joins again with a new token.
 import type { Clock, Files, Random } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { defaultDataDir } from '#model/node-files.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { findRoot, type FoundRoot } from '#api/find-root.ts';
 import { askToJoin, type JoinOutcome } from '#api/join-client.ts';
@@ -41,7 +42,6 @@ export interface JoinInterfaces {
   say: (text: string) => void;
 }
 
-const defaultDataDir = '/var/lib/photoncloud';
 /** If no controller answers for this long, `join` fails. Controllers accept a repeated request with the same key for as long. */
 const patienceMs = 10 * 60_000;
 /** Timeout per controller for the check whether it still accepts this machine's certificate. */

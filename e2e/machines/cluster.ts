@@ -17,7 +17,8 @@ import { type Identity, readRecord, type Stored } from '#e2e/harness/records.ts'
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage } from './images.ts';
-import { bootMachines, type Machine, onAll, quote, type Site } from './machine.ts';
+import { quote } from '#cli/machines/shell.ts';
+import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { installPackage } from './packages.ts';
 
 /** Tables of node-agent.toml, such as `{ policy: { logs: false } }`. Each setting replaces that of the file. */

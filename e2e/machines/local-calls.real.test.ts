@@ -5,7 +5,8 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { busyboxImage } from './images.ts';
-import { type Machine, quote } from './machine.ts';
+import { quote } from '#cli/machines/shell.ts';
+import type { Machine } from './machine.ts';
 
 let cluster: InstalledCluster;
 let machine: Machine;

@@ -16,6 +16,7 @@ import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
+import { quote } from '#cli/machines/shell.ts';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
@@ -48,9 +49,6 @@ export interface Site<Names extends readonly string[] = readonly string[]> {
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const script = (name: string): string => join(import.meta.dirname, `${name}.sh`);
 const journalLines = 60;
-
-/** Quotes a word for the shell. */
-export const quote = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
 /** Boots new machines with these host names on a new network, at the addresses .11, .12 and so on. `name`: of the kept logs. */
 export async function bootMachines<const Names extends readonly string[]>(name: string, hostnames: Names): Promise<Site<Names>> {

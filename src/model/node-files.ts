@@ -3,6 +3,8 @@
 /** The agent's configuration file, unless the command line names another. */
 export const defaultConfigFile = '/etc/photoncloud/node-agent.toml';
 
+export const defaultDataDir = '/var/lib/photoncloud';
+
 /** Paths below the agent's `data_dir`. */
 export function pathsOf(dataDir: string) {
   return {

@@ -24,6 +24,10 @@ export function rememberDestination(destinations: Destinations, node: Machine, d
   return diskFiles.write(fileOf(destinations, node), destination, 0o600);
 }
 
+export function rememberedDestination(destinations: Destinations, node: Machine): Promise<string | undefined> {
+  return diskFiles.read(fileOf(destinations, node));
+}
+
 /** Compare all of it: a node may report any text as its machine id, also a part of another one. */
 export async function machineIdOf(shell: RootShell): Promise<string> {
   // A login script may print lines first.
@@ -40,7 +44,7 @@ export async function openNodeShell(
   sshUser?: string,
 ): Promise<RootShell> {
   const { ip, joined_from: caller = ip, machine_id: machineId, node_id: nodeId } = node;
-  const remembered = await diskFiles.read(fileOf(context, node));
+  const remembered = await rememberedDestination(context, node);
   if (caller !== ip && remembered === undefined)
     throw new PhotonError('conflict', `no controller has verified that node/${nodeId} is at ${ip}`, {
       next: `If it is, remove joined_from: photoncloud-ctl edit node ${nodeId}. Otherwise delete the node`,

@@ -40,10 +40,13 @@ test('only on Proxmox VE, forwarding is on before Docker is installed', () => {
 });
 
 test("a machine's own words never make it another node", () => {
-  const nodes = [{ node_id: 'web-1', machine_id: 'abc' }];
+  const nodes = [{ node_id: 'web-1', machine_id: 'abc', wasAddedThere: true }];
   assert.deepEqual(nodeOfRemote(read(), [], {}), { nodeId: 'web-1', isNew: true });
   assert.deepEqual(nodeOfRemote(read(), nodes, { replace: true }), { nodeId: 'web-1', isNew: false });
   assert.throws(() => nodeOfRemote(read({ id: 'other' }), nodes, { replace: true }), { next: /--node web-1 --replace/ });
-  assert.throws(() => nodeOfRemote(read(), [{ node_id: 'web-1' }], {}), /exists already/);
+  assert.throws(() => nodeOfRemote(read(), [{ node_id: 'web-1', wasAddedThere: false }], {}), /exists already/);
+  const elsewhere = [{ node_id: 'web-1', machine_id: 'abc', wasAddedThere: false }];
+  assert.throws(() => nodeOfRemote(read(), elsewhere, {}), /claims to be node\/web-1/);
+  assert.deepEqual(nodeOfRemote(read(), elsewhere, { node: 'web-1' }), { nodeId: 'web-1', isNew: false });
   assert.deepEqual(nodeOfRemote(read({ id: 'other' }), nodes, { node: 'web-1', replace: true }), { nodeId: 'web-1', isNew: true });
 });

@@ -60,10 +60,13 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
     ${apt} install --no-install-recommends --no-remove ${missing.join(' ')} ${apparmor} >/dev/null`;
 }
 
-/** The node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine. Throws `already_exists`. */
+/**
+ * The node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine.
+ * `wasAddedThere`: this person has added that node at the same SSH destination. Throws `already_exists`.
+ */
 export function nodeOfRemote(
   { hostname, machineId }: RemoteMachine,
-  nodes: readonly Pick<Node, 'node_id' | 'machine_id'>[],
+  nodes: readonly (Pick<Node, 'node_id' | 'machine_id'> & { wasAddedThere: boolean })[],
   { node: named, replace = false }: { node?: string | undefined; replace?: boolean | undefined },
 ): { nodeId: string; isNew: boolean } {
   const nodeId = named ?? nodeIdOf(hostname);
@@ -71,7 +74,13 @@ export function nodeOfRemote(
   const existing = nodes.find((node) => node.node_id === nodeId);
   // Only the operator may choose the node that a machine takes over.
   if (!existing || (named !== undefined && (replace || existing.machine_id === undefined))) return { nodeId, isNew: true };
-  if (existing.machine_id === machineId) return { nodeId, isNew: false };
+  if (existing.machine_id === machineId) {
+    // Every node can read the machine ids of the others.
+    if (named !== undefined || existing.wasAddedThere) return { nodeId, isNew: false };
+    throw new PhotonError('already_exists', `it claims to be node/${nodeId}, which you have not added at this address`, {
+      next: `If it is that node, add --node ${nodeId}`,
+    });
+  }
   throw new PhotonError('already_exists', `node/${nodeId} exists already, and is not this machine`, {
     next: `Choose another id with --node. If this machine takes its place: --node ${nodeId} --replace`,
   });

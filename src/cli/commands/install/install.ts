@@ -16,6 +16,7 @@ import { describeProblem } from '#model/validation/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import type { Finding, Trouble } from '#plan/doctor/finding.ts';
+import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { describeChange, type InstallChange, type InstallRequest, planInstall } from '#plan/install/install.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
@@ -193,9 +194,14 @@ async function createCluster({ clusterId, endpoints, environment, host }: Instal
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
     await endNewStore(unfinishedStore, host.signal);
-    const isOfInit = (name: string): boolean => /^(ca|config\.toml|.*\.(key|crt))$/.test(name);
-    for (const name of (await diskFiles.list(installPaths.settings)).filter(isOfInit))
-      await diskFiles.remove(join(installPaths.settings, name));
+    // A person may have put other keys there.
+    const keys = (await diskFiles.list(installPaths.settings)).filter(isKeyFile);
+    const aside = join(installPaths.settings, `interrupted-${Date.now()}`);
+    if (keys.length > 0) {
+      makeDirectory(aside);
+      host.terminal.err(`moving the keys of an interrupted run to ${aside}\n`);
+    }
+    for (const name of keys) await rename(join(installPaths.settings, name), join(aside, name));
     for (const name of await diskFiles.list(unfinishedStore)) await rm(join(unfinishedStore, name), { recursive: true });
   }
   makeDirectory(unfinishedStore);

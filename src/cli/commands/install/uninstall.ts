@@ -2,10 +2,11 @@
 // Guarantees: deletes data only with --purge, and never a directory of the machine that a service has mounted. Can be repeated.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import { etcdPaths, installPaths, linkedPrograms, unitProgramNames, unitPrograms, unitUsers } from '#model/installation.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
+import { isPurged } from '#plan/install/files.ts';
 import { ufwComment } from '#plan/install/machine.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -20,6 +21,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   const release = await requireRelease();
   requireRoot();
   const data = await dataPaths();
+  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
   if (!yes) await confirm(terminal, purge ? data : undefined);
@@ -41,6 +43,8 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   for (const [, rule = ''] of rules) await runProgram('ufw', ['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
+  if (purge && typeof dataDir === 'string' && existsSync(dataDir))
+    terminal.out(`${dataDir} stays, because it may have other files. It has the node's keys: delete it yourself.\n`);
   if (!purge && data.length > 0)
     terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`photoncloud-ctl install\` starts it again.\n`);
   return exitCodes.done;
@@ -48,15 +52,9 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
 
 /** The settings come last: a repeated run needs them. */
 async function dataPaths(): Promise<string[]> {
-  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   const lib = dirname(installPaths.store);
-  // With the copies that a move or a restore has renamed.
-  const dirs: string[] = [installPaths.store, installPaths.controller, installPaths.exports, etcdPaths.data];
-  const isOurs = (path: string): boolean => dirs.includes(path.replace(/\.(new|(old|before-restore)-\d+)$/, ''));
-  const ofUnits = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isOurs);
-  // A directory that the operator has chosen may have other files too.
-  const ofAgent = typeof dataDir === 'string' && basename(dataDir).includes('photoncloud') ? [dataDir] : [];
-  return [...new Set([...ofAgent, ...ofUnits, etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
+  const dirs = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isPurged);
+  return [...new Set([...dirs, etcdPaths.program, installPaths.settings])].filter((path) => existsSync(path));
 }
 
 async function confirm({ ask }: InstallHost['terminal'], deleted: readonly string[] | undefined): Promise<void> {

@@ -14,7 +14,7 @@ import { checkFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#cli/commands/install/admin.ts';
 import type { Context } from '#cli/context.ts';
-import { rememberDestination } from '#cli/machines/destinations.ts';
+import { rememberDestination, rememberedDestination } from '#cli/machines/destinations.ts';
 import { copyRelease, withReleases } from '#cli/machines/releases.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Environment } from '#cli/options.ts';
@@ -73,7 +73,7 @@ const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingre
 async function examine(
   context: Context,
   shell: RootShell,
-  { others, releases, ...options }: NewNodeOptions & { releases: Release[]; others: readonly Target[] },
+  { others, releases, ...options }: AddOptions & { releases: Release[]; others: readonly Target[] },
 ): Promise<Target> {
   const output = await shell.run(describeScript);
   try {
@@ -84,7 +84,11 @@ async function examine(
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
     checkFit(release, (await readMeta(context)).format ?? 1);
-    const node = nodeOfRemote(machine, await readNodes(context), options);
+    const nodes = (await readNodes(context)).map(async (one) => ({
+      ...one,
+      wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,
+    }));
+    const node = nodeOfRemote(machine, await Promise.all(nodes), options);
     const other = others.find(({ nodeId }) => nodeId === node.nodeId);
     if (other)
       throw new PhotonError('invalid_argument', `${other.shell.name} has the same host name`, {

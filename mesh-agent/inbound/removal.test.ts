@@ -35,9 +35,11 @@ for (const [what, remove] of Object.entries(removals))
     const begin = () => {
       const socket = connect(instance.mesh, '127.0.0.1');
       socket.write('POST / HTTP/1.1\r\nHost: back\r\nConnection: close\r\nContent-Length: 0\r\n');
+      // The sidecar may reset the connection before the request ends.
+      const response = text(socket).catch(String);
       return () => {
         socket.write('\r\n');
-        return text(socket);
+        return response;
       };
     };
 
@@ -45,5 +47,5 @@ for (const [what, remove] of Object.entries(removals))
     assert.match(await begin()(), /^HTTP\/1.1 200/);
     await remove(mesh, instance);
     await mesh.agent.reload();
-    assert.doesNotMatch(await late().catch(String), /^HTTP\/1.1 200/);
+    assert.doesNotMatch(await late(), /^HTTP\/1.1 200/);
   });

@@ -8,7 +8,7 @@ import type { PhotonError } from '#model/errors.ts';
 import { keyOf } from '#model/keys.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
-import { freePort, type Program, startProgram } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs, type Program, startProgram } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
@@ -40,6 +40,9 @@ http.createServer((req, res) => {
   }).on('error', (error) => { res.writeHead(502); res.end(error.message); }).end();
 }).listen(PORT, HOST);`;
 
+/** Certificates outlive the longest wait for a restart, and a rotation replaces them within a tenth of this. */
+const leafS = 900;
+
 let cluster: Cluster;
 let address: { host: string; port: number };
 
@@ -53,7 +56,7 @@ const on = (zone: string, env: Record<string, string>): Manifest => ({
 
 before(async () => {
   const options = { nodes: 2, controllers: 2, firstHost: 151, caddy: false };
-  cluster = await startCluster({ name: 'secured', ...options });
+  cluster = await startCluster({ name: 'secured', ...options, leafS });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   await apply(
@@ -132,11 +135,16 @@ test('a CA rotation waits until etcd trusts the new CA, reports what to do, and 
   await eventually(cluster, 'the rotation to wait for the certificate of etcd', waitsFor('ca_store_outdated'));
   // etcd reads these files for each handshake, so it needs no restart.
   await runSecure(cluster);
-  // The rotation has replaced every certificate, with the permissions of the secured store. The previous ones are valid for days.
-  await eventually(cluster, 'the rotation to be over', async () => {
-    await cluster.ctl(['cert', 'rotate-ca', '--finish']);
-    return (await status()).rotation === undefined;
-  });
+  // Every certificate is replaced, with the permissions of the secured store. `--finish` does not wait until the previous ones expire.
+  await eventually(
+    cluster,
+    'the rotation to be over',
+    async () => {
+      await cluster.ctl(['cert', 'rotate-ca', '--finish']);
+      return (await status()).rotation === undefined;
+    },
+    patienceMs + 200 * leafS,
+  );
   const { members: last } = await runSecure(cluster);
   assert.match(first(first(last).lacks), /still accepts certificates of the CA .*, which is no longer trusted/);
   await cluster.etcd.restart(first(last).flags);

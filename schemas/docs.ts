@@ -2,6 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { abilitiesOf, driverFields, driverNames } from '#model/drivers.ts';
 import type { DriverName } from '#model/generated.ts';
+import { rootOf } from '#model/keys.ts';
 import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { metricsPage } from './metrics.ts';
@@ -51,10 +52,6 @@ function rowsOf(schema: Schema, prefix: string): string[] {
   });
 }
 
-function keyRoot(info: KindInfo): string {
-  return info.root === 'deployer' ? 'deployer/clusters' : 'photoncloud/clusters';
-}
-
 function section(kind: Kind): string {
   const info: KindInfo = kinds[kind];
   const schema = schemaOf(kind);
@@ -64,7 +61,7 @@ function section(kind: Kind): string {
     '',
     schema.description ?? '',
     '',
-    `Key: \`${keyRoot(info)}/{cluster_id}/${kind === 'job-output' ? 'reports/{node_id}/' : ''}${info.path}\`${kind === 'event' ? ', for agents below `reports/{node_id}/`' : ''}. On the command line: ${names}. ${info.operator ? 'Operators write it.' : 'Programs write it.'}`,
+    `Key: \`${rootOf(kind)}/{cluster_id}/${kind === 'job-output' ? 'reports/{node_id}/' : ''}${info.path}\`${kind === 'event' ? ', for agents below `reports/{node_id}/`' : ''}. On the command line: ${names}. ${info.operator ? 'Operators write it.' : 'Programs write it.'}`,
     '',
     '| field | type | required | default | limits | meaning |',
     '|---|---|---|---|---|---|',

@@ -8,13 +8,16 @@ import { maxCsrBytes } from '#pki/x509/csr.ts';
 import {
   type CertificateRequest,
   type DebugReport,
+  type InstanceSecretsRequest,
   type JoinRequest,
   mostImages,
   type PushReport,
   type RefusalsReport,
+  type SecretsRequest,
   type VolumeReport,
 } from '#api/protocol.ts';
 import { isObject } from '#model/json.ts';
+import { largestSecretBytes } from '#model/secrets.ts';
 
 const usualBytes = 16_384;
 const longestImage = 512;
@@ -102,6 +105,24 @@ const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: te
 
 export function readPushReport(body: Buffer): PushReport {
   return check(parse(body), pushFields, Object.keys(pushFields)) as unknown as PushReport;
+}
+
+export function readInstanceSecretsRequest(body: Buffer): InstanceSecretsRequest {
+  return check(parse(body), { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
+}
+
+const secretFields: Record<keyof SecretsRequest, Check> = {
+  action: text(16, /^(version|create|set|read|delete)$/),
+  scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
+  name: text(300, /^\w[\w.:-]*$/),
+  value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
+  version: text(16, /^[0-9a-f]{16}$/),
+};
+
+export function readSecretsRequest(body: Buffer): SecretsRequest {
+  const fields = parse(body);
+  const needsValue = fields['action'] !== 'read' && fields['action'] !== 'delete';
+  return check(fields, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
 }
 
 const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za-z0-9_]+$/), count: amount(1e12) };

@@ -23,6 +23,7 @@ import { explainReason, withDetails } from '#model/reasons.ts';
 import { nodeDeleted } from '#plan/security/revocation.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
+import { Vault } from '#store/secrets/vault.ts';
 import { AuthorityWatch } from './watch-authorities.ts';
 import {
   imagesBytes,
@@ -30,6 +31,7 @@ import {
   readCertificateRequest,
   readDebugReport,
   readImages,
+  readInstanceSecretsRequest,
   readJoinRequest,
   readPushReport,
   readRefusals,
@@ -42,7 +44,8 @@ import { advertised, type Listener, openListener } from './tls-listener.ts';
 import { announce } from '#controller/maintenance/controller-record.ts';
 import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
-import { AgentRelay } from './relay.ts';
+import { AgentRelay, type RelayOptions } from './relay.ts';
+import { SecretsApi } from './secrets.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { startSweeping } from '#controller/maintenance/expired-tokens.ts';
 
@@ -92,21 +95,23 @@ export interface Api {
 
 /** Starts the API, even if the store is unreachable. Rejects with `port_taken` if it cannot listen. */
 export async function createApi(options: ApiOptions): Promise<Api> {
-  const { authorities, clock, log, clusterId, names = [] } = options;
-  const authorityWatch = new AuthorityWatch(options);
-  const known = openClusterCache({ ...options, onAuthorities: (kv) => learn(authorityWatch.take(kv)) });
-  const learn = (reading: Promise<void>): void => {
-    reading.catch((error: unknown) => {
-      log.warn({ err: error }, 'the signing CA of the cluster is not known yet');
-      if (!closed) clock.after(retryMs, () => learn(authorityWatch.refresh()));
-    });
-  };
-  let closed = false;
+  const { authorities, clock, clusterId, names = [] } = options;
+  const known = followCluster(options);
   let distrust: Controller['distrust'];
   const refusals = new Refusals(options);
   const signing = new Signing({ ...options, known });
-  const relay = new AgentRelay({ ...options, know: (socket, client) => listener.know(socket, client) });
-  const handler = new Handler({ ...options, known, refusals, signing, relay, joining: new Joining({ ...options, known }, signing) });
+  const know: RelayOptions['know'] = (socket, client) => listener.know(socket, client);
+  const relay = new AgentRelay({ ...options, know });
+  const secrets = new SecretsApi({ ...options, know, refusals, vault: new Vault({ ...options, keys: authorities.masterKeys }) });
+  const handler = new Handler({
+    ...options,
+    known,
+    refusals,
+    signing,
+    relay,
+    secrets,
+    joining: new Joining({ ...options, known }, signing),
+  });
   const listener: Listener = await openListener({
     ...options,
     names,
@@ -115,7 +120,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     nodeOf: (socket) => handler.nodeOf(socket),
     onDropped: (remote, reason) => handler.dropped(remote, reason),
   }).catch(async (error: unknown) => {
-    closed = true;
+    secrets.close();
     await relay.close().finally(() => known.close());
     throw error;
   });
@@ -144,19 +149,38 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     },
     noteBackup: (status) => presence.noteBackup(status),
     close: async () => {
-      closed = true;
       watch.cancel();
       sweep.cancel();
       await etcdTlsCheck.close();
       await presence.close();
       await listener.close();
       await relay.close();
+      secrets.close();
       await handler.idle();
       await signing.close();
       await refusals.flush();
       known.close();
     },
   };
+}
+
+/** The cached records, whose CAs reach the CA directory. */
+function followCluster(options: ApiOptions): ClusterCache {
+  const { clock, log } = options;
+  const authorityWatch = new AuthorityWatch(options);
+  let isClosed = false;
+  const learn = (reading: Promise<void>): void => {
+    reading.catch((error: unknown) => {
+      log.warn({ err: error }, 'the signing CA of the cluster is not known yet');
+      if (!isClosed) clock.after(retryMs, () => learn(authorityWatch.refresh()));
+    });
+  };
+  const known = openClusterCache({ ...options, onAuthorities: (kv) => learn(authorityWatch.take(kv)) });
+  const close = (): void => {
+    isClosed = true;
+    known.close();
+  };
+  return { ...known, close };
 }
 
 /** Other programs show this reason, so it can't speak of "this program". */
@@ -175,6 +199,7 @@ interface HandlerOptions extends ApiOptions {
   signing: Signing;
   joining: Joining;
   relay: AgentRelay;
+  secrets: SecretsApi;
 }
 
 /** A node that was authenticated by its certificate. */
@@ -191,6 +216,8 @@ class Handler {
   readonly #failures: FailureLimit;
   /** By node: requests with a stolen key could fill the store, and push other acts out of the audit. */
   readonly #asked: FailureLimit;
+  /** By node: requests for secrets, which write nothing. */
+  readonly #fetched: FailureLimit;
   readonly #certificates = new PQueue({ concurrency: atOnce });
   /** Separate, as anyone may ask to join: nodes must not wait behind them. */
   readonly #joins = new PQueue({ concurrency: atOnce });
@@ -203,6 +230,7 @@ class Handler {
     this.#options = options;
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
     this.#asked = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
 
   /** Rejects if not even a refusal can be sent. */
@@ -215,6 +243,7 @@ class Handler {
     const log = this.#options.log.child({ request_id: requestId, remote });
     let answer: Answer;
     if (isRelayed(request.url ?? '')) return this.#options.relay.handle(request, response);
+    if (request.method === 'POST' && request.url === paths.secrets) return this.#options.secrets.handle(request, response);
     try {
       answer = await this.#answer(request, log);
     } catch (thrown) {
@@ -254,12 +283,13 @@ class Handler {
       this.#callerOf(request.socket as TLSSocket);
       return { status: 200, body: this.#facts() };
     }
-    const routes = [paths.certificates, paths.refusals, paths.debug, paths.images, paths.pushes, paths.volumes];
+    const routes = [paths.certificates, paths.refusals, paths.debug, paths.images, paths.instanceSecrets, paths.pushes, paths.volumes];
     if (!routes.some((path) => route === `POST ${path}`)) return unknownRoute;
     const caller = await this.#slices.run(() => this.#callerOf(request.socket as TLSSocket, route === `POST ${paths.certificates}`));
     if (route === `POST ${paths.images}`) return this.#images(caller, await readBody(request, imagesBytes));
     const body = await readBody(request);
     if (route === `POST ${paths.debug}`) return this.#debugged(caller, body);
+    if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, body);
     if (route === `POST ${paths.pushes}`) return this.#pushed(caller, body);
     if (route === `POST ${paths.volumes}`) return this.#volumeDeleted(caller, body);
     return route === `POST ${paths.certificates}` ? this.#certificate(caller, body, log) : this.#refused(caller, body);
@@ -309,6 +339,12 @@ class Handler {
     const { authorities, known } = this.#options;
     const certificate = { cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
     return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
+  }
+
+  async #secrets({ nodeId }: Caller, body: Buffer): Promise<Answer> {
+    const asked = readInstanceSecretsRequest(body);
+    if (this.#fetched.fail(nodeId) === 'limited') return limited;
+    return { status: 200, body: await queued(this.#certificates, () => this.#options.secrets.ofInstance(nodeId, asked)) };
   }
 
   /** The node is the actor: it states who the person is, and could state anything. */

@@ -18,6 +18,8 @@ export interface ApiCall {
   body?: object;
   /** For the whole exchange; 15 s by default. */
   timeoutMs?: number;
+  /** In bytes; 64 KiB by default. */
+  largestAnswer?: number;
 }
 
 /** A controller's response, with any status; `refusalOf` turns an unsuccessful one into an error. */
@@ -28,7 +30,8 @@ export interface ApiAnswer {
 }
 
 /** Rejects with `api_unreachable` if no complete response arrives. */
-export async function callApi(api: string, { method, path, roots, own, body, timeoutMs = 15_000 }: ApiCall): Promise<ApiAnswer> {
+export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
+  const { method, path, roots, own, body, timeoutMs = 15_000, largestAnswer = maxAnswerBytes } = call;
   try {
     const url = new URL(path, api);
     if (url.protocol !== 'https:') throw new Error('the address must begin with https://');
@@ -40,7 +43,7 @@ export async function callApi(api: string, { method, path, roots, own, body, tim
       minVersion: 'TLSv1.3',
       headers: body ? { 'content-type': 'application/json' } : {},
     };
-    const { status, text } = await exchange(request, { timeoutMs, largestAnswer: maxAnswerBytes }, body && JSON.stringify(body));
+    const { status, text } = await exchange(request, { timeoutMs, largestAnswer }, body && JSON.stringify(body));
     return { status, fields: fieldsOf(text) };
   } catch (error) {
     throw unreachable(api, error);

@@ -1,16 +1,11 @@
 // Finds the agents of nodes through the store, and authenticates to them. Implements the port `Agents` of operations, which describes
 // each request. Guarantees: if a node can't be reached from here, a controller passes the request on.
 import type { WebSocket } from 'ws';
-import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { trustedRoots } from '#plan/security/ca-record.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import { silentLog } from '#platform/silent-log.ts';
 import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from './agent-client.ts';
 import {
   archivePath,
@@ -27,21 +22,14 @@ import {
 } from './agent-protocol.ts';
 import { sendArchive } from './archive-client.ts';
 import { findAgent } from './clients/find-agent.ts';
-import { type ClientIdentity, type ClientOptions, registerClient } from './clients/register.ts';
+import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
+import type { ClientIdentity } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
-import { findRoot } from './find-root.ts';
 import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
-/** The cluster to ask, and the person on whose behalf to ask. */
-export interface ClusterAgentsOptions extends Pick<ClientOptions, 'clock' | 'clusterId' | 'random' | 'store' | 'user'> {
-  /** The person's certificate and key, in PEM. If it is absent or the store does not list it, a temporary one is registered for `user`. */
-  certificate: AgentRequest['own'] | undefined;
-}
-
 type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
-const controllerMs = 5000;
 /** Short, so that a controller can still be asked. */
 const usageAnswerMs = 2000;
 /** An engine needs long to delete millions of files. */
@@ -50,21 +38,21 @@ const deletionMs = 150_000;
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
   readonly role: PersonRole;
-  readonly #options: ClusterAgentsOptions;
+  readonly #options: PersonOptions;
   readonly #own: ClientIdentity;
   /** Nodes that only a controller can reach. */
   readonly #relayed = new Set<string>();
 
-  private constructor(options: ClusterAgentsOptions, own: ClientIdentity, role: PersonRole) {
+  private constructor(options: PersonOptions, own: ClientIdentity, role: PersonRole) {
     this.role = role;
     this.#options = options;
     this.#own = own;
   }
 
   /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
-  static async open(options: ClusterAgentsOptions): Promise<ClusterAgents> {
-    const listed = await listedIdentity(options);
-    return new ClusterAgents(options, listed ?? (await register(options)), listed?.role ?? 'operator');
+  static async open(options: PersonOptions): Promise<ClusterAgents> {
+    const { own, role } = await openIdentity(options);
+    return new ClusterAgents(options, own, role);
   }
 
   logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
@@ -163,50 +151,10 @@ export class ClusterAgents {
   }
 
   /** The first controller that answers. Throws `api_unreachable`. */
-  async #controller(): Promise<AgentServer> {
-    const { clusterId, store } = this.#options;
-    const [{ kvs }, { kv }] = await Promise.all([store.list(prefixOf(clusterId, 'controller')), store.get(keyOf(clusterId, 'ca'))]);
-    const controllers = kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
-    const apis = controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
-    const authorities = kv && parseEntry(clusterId, kv);
-    const roots = authorities?.ok && authorities.kind === 'ca' ? trustedRoots(authorities.entry.record) : [];
-    let last: unknown = new PhotonError('api_unreachable', 'neither the node nor a controller can be reached');
-    for (const api of apis) {
-      try {
-        const { rootPem } = await findRoot(
-          api,
-          roots.map(({ fingerprint_sha256 }) => fingerprint_sha256),
-          controllerMs,
-        );
-        const { hostname, port } = new URL(api);
-        return { name: 'the controller', host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 443), certificates: { rootPem } };
-      } catch (thrown) {
-        last = thrown;
-      }
-    }
-    throw last;
-  }
-}
-
-/** The operator's own certificate, if `store credentials` has listed it. */
-async function listedIdentity({
-  certificate,
-  clusterId,
-  store,
-}: ClusterAgentsOptions): Promise<(ClientIdentity & { role: PersonRole }) | undefined> {
-  if (!certificate) return undefined;
-  const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
-  const parsed = kv && parseEntry(clusterId, kv);
-  if (!parsed?.ok || parsed.kind !== 'client-certificate') return undefined;
-  return { ...certificate, role: parsed.entry.record.role, close: () => Promise.resolve() };
-}
-
-function register(options: ClusterAgentsOptions): Promise<ClientIdentity> {
-  return registerClient({ ...options, log: silentLog, role: 'operator' }).catch((thrown: unknown) => {
-    if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') throw thrown;
-    throw new PhotonError('api_denied', 'agents do not know your certificate yet', {
-      next: 'Ask an operator with the CA directory to renew it: photoncloud-ctl store credentials --name NAME',
-      cause: thrown,
+  #controller(): Promise<AgentServer> {
+    return withController(this.#options, async (api, rootPem) => {
+      const { hostname, port } = new URL(api);
+      return { name: 'the controller', host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 443), certificates: { rootPem } };
     });
-  });
+  }
 }

@@ -9,6 +9,8 @@
 //   POST /v1/images         ImagesRequest; with a node's certificate → 200 ImagesAnswer
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
+//   POST /v1/secrets        SecretsRequest; with a person's certificate → 200 SecretsAnswer
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 export const paths = {
@@ -22,6 +24,8 @@ export const paths = {
   images: '/v1/images',
   volumes: '/v1/volumes',
   pushes: '/v1/pushes',
+  instanceSecrets: '/v1/instance-secrets',
+  secrets: '/v1/secrets',
 } as const;
 
 /** The roots to trust, all in one PEM; they change during a CA rotation. */
@@ -123,3 +127,32 @@ export interface PushReport {
   /** Its name on the person's machine. */
   name: string;
 }
+
+/** An instance that is assigned to the calling node. */
+export interface InstanceSecretsRequest {
+  service: string;
+  instance_id: string;
+}
+
+/** The versions that its assignment names now. Values are in base64. */
+export interface InstanceSecretsAnswer {
+  secrets: { name: string; version: string; value: string }[];
+}
+
+/** What a person asks about one secret. `version` only computes the version of `value`, which is in base64. */
+export interface SecretsRequest {
+  action: 'version' | 'create' | 'set' | 'read' | 'delete';
+  scope: string;
+  name: string;
+  value?: string;
+  version?: string;
+}
+
+export interface SecretsAnswer {
+  version?: string;
+  changed?: boolean;
+  value?: string;
+}
+
+/** Of a request or an answer with one value. */
+export const secretMessageBytes = 700_000;

@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from '@commander-js/extra-typings';
+import type { PersonOptions } from '#api/clients/person.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -110,11 +111,10 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
   return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf({ ...settings, endpoints }, env));
 }
 
-async function openAgents({ clock, connection, store }: StoreContext, clusterId: string, user: string): ReturnType<Context['openAgents']> {
-  const { ClusterAgents } = await import('#api/cluster-agents.ts');
+/** How agents and controllers know the person. */
+function personOf({ clock, connection, store }: StoreContext, clusterId: string, user: string): PersonOptions {
   const [certPem, keyPem] = [connection.certFile, connection.keyFile].map((file) => file && readFileSync(file, 'utf8'));
-  const certificate = certPem && keyPem ? { certPem, keyPem } : undefined;
-  return ClusterAgents.open({ store, clock, random: systemRandom, clusterId, user, certificate });
+  return { store, clock, random: systemRandom, clusterId, user, certificate: certPem && keyPem ? { certPem, keyPem } : undefined };
 }
 
 type Open = typeof openContext;
@@ -136,7 +136,8 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       configFile: configFileFor(flags, env),
       random: systemRandom,
       operator: user,
-      openAgents: () => openAgents(opened, clusterId, user),
+      openAgents: async () => (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
+      openSecrets: async () => (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };

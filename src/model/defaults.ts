@@ -1,5 +1,6 @@
 // Fills in the defaults of records. Only this file and the schemas contain default values; a test compares the two.
 // Resolved parts keep the field names of the records, so that they can be written to the store.
+import { resolveSecrets } from './secrets.ts';
 import type * as t from './generated.ts';
 import { abilitiesOf, driverOfRun, plainOptions } from './drivers.ts';
 import { machinePortsOf, publicationsOf } from './publish.ts';
@@ -274,6 +275,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     env: run.env ?? {},
     ...(run.env_file !== undefined && { env_file: run.env_file }),
     secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
+    ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: (run.volumes ?? []).map(({ content, external, file, local, must_exist, origin, per_slot, read_only, source, target }) => ({
       source,

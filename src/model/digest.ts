@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { extraPortsOf, healthOf, resolveRun } from './defaults.ts';
 import type { Run, Service } from './generated.ts';
 import { isObject } from './json.ts';
+import { inRevision } from './secrets.ts';
 
 /** JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
 export function canonicalJson(value: unknown): string {
@@ -34,7 +35,7 @@ export function revisionOf(
   const { http, grpc, tcp } = service.ports;
   const { cpu_millicores, memory_bytes } = service.resources ?? {};
   const spec = {
-    run: canonicalRun(service.run),
+    run: canonicalRun({ ...service.run, secrets: (service.run.secrets ?? []).map(inRevision) }),
     ports: { http, grpc, tcp },
     protocol: service.protocol,
     resources: { cpu_millicores, memory_bytes },

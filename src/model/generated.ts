@@ -116,6 +116,20 @@ export type DriverName = 'docker' | 'process';
  */
 export type Timestamp = string;
 /**
+ * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_scope".
+ */
+export type SecretScope = string;
+/**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_version".
+ */
+export type SecretVersion = string;
+/**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
  * @maxItems 32
@@ -164,6 +178,8 @@ export interface Records {
   NodeReport?: NodeReport;
   Node?: Node;
   RevokedCertificate?: RevokedCertificate;
+  SecretValue?: SecretValue;
+  Secret?: Secret;
   SeenCalls?: SeenCalls;
   ServiceAddress?: ServiceAddress;
   ServiceInstance?: ServiceInstance;
@@ -344,6 +360,12 @@ export interface Run {
    * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */
   env_file?: string;
+  /**
+   * Secrets that the app gets.
+   *
+   * @maxItems 64
+   */
+  secrets?: SecretUse[];
   /**
    * Node-local files mounted read-only. They need a grant. Only the paths are in the digest.
    *
@@ -738,6 +760,50 @@ export interface Run {
    * Number of these files. Default: 2.
    */
   log_files?: number;
+}
+/**
+ * One secret, as a file or as a variable.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_use".
+ */
+export interface SecretUse {
+  /**
+   * A secret of the service's stack; without a stack, a secret without one.
+   */
+  name: string;
+  /**
+   * The version to use. `apply` and `secret set` write the current one.
+   */
+  version?: string;
+  /**
+   * The variable that gets the value. Without it, the secret is a file.
+   */
+  env?: string;
+  /**
+   * Path of the file: absolute, or relative to /run/secrets. Default: the name.
+   */
+  target?: string;
+  /**
+   * Octal permissions of the file, as text. Default: 0444.
+   */
+  mode?: string;
+  /**
+   * Owner of the file. Default: root.
+   */
+  uid?: number;
+  /**
+   * Group of the file. Default: root.
+   */
+  gid?: number;
+  /**
+   * What a new version does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes; a variable changes at the next start.
+   */
+  on_change?: 'restart' | 'signal' | 'none';
+  /**
+   * For `on_change: signal`. Default: SIGHUP.
+   */
+  signal?: 'SIGHUP' | 'SIGUSR1' | 'SIGUSR2' | 'SIGWINCH';
 }
 /**
  * A published port.
@@ -2254,6 +2320,60 @@ export interface RevokedCertificate {
    * Whether its owner gets a new certificate.
    */
   reissue?: boolean;
+}
+/**
+ * The encrypted value of one version of a secret: key `values/{scope}/{name}/{version}`. Only controllers can decrypt it, and only under this key.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "SecretValue".
+ */
+export interface SecretValue {
+  scope: SecretScope;
+  /**
+   * Name of the secret in its scope. No service can use a name with a colon.
+   */
+  name: string;
+  version: SecretVersion;
+  /**
+   * Id of the master key.
+   */
+  key_id: string;
+  /**
+   * Nonce, ciphertext and tag of AES-256-GCM, in base64.
+   */
+  ciphertext: string;
+}
+/**
+ * A secret and its versions, without values: key `secrets/{scope}/{name}`. Controllers write it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Secret".
+ */
+export interface Secret {
+  scope: SecretScope;
+  /**
+   * Name of the secret in its scope. No service can use a name with a colon.
+   */
+  name: string;
+  /**
+   * The kept versions, newest first. The first is the current one.
+   *
+   * @minItems 1
+   * @maxItems 1000
+   *
+   * Items: One version.
+   */
+  versions: {
+    version: SecretVersion;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    created_at: string;
+    /**
+     * The person, or `controller`.
+     */
+    created_by: string;
+  }[];
 }
 /**
  * Which services called the instances on a node within a day: key `reports/{node_id}/calls`, written by the agent if a new caller appears, and every few hours. `policy suggest` reads it.

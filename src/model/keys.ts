@@ -4,7 +4,7 @@ import { type Kind, type KindInfo, kinds } from './kinds.ts';
 
 /** Root of all records. */
 export const root = 'photoncloud/clusters';
-const deployerRoot = 'deployer/clusters';
+const roots = { cluster: root, deployer: 'deployer/clusters', secrets: 'secrets/clusters' } as const;
 
 /** Prefix of every key of a cluster, with a slash at the end. */
 export function clusterPrefix(clusterId: string): string {
@@ -13,22 +13,28 @@ export function clusterPrefix(clusterId: string): string {
 
 /** Prefix of the deployer's own records: join tokens, waiting machines, audit chains. */
 export function deployerPrefix(clusterId: string): string {
-  return `${deployerRoot}/${clusterId}/`;
+  return `${roots.deployer}/${clusterId}/`;
+}
+
+/** Prefix of the encrypted values of secrets. Of people, only operators can read it. */
+export function secretsPrefix(clusterId: string): string {
+  return `${roots.secrets}/${clusterId}/`;
 }
 
 /** The cluster id in a key, or undefined if the key belongs to no cluster. */
 export function clusterIn(key: string): string | undefined {
-  const above = [root, deployerRoot].find((one) => key.startsWith(`${one}/`));
+  const above = Object.values(roots).find((one) => key.startsWith(`${one}/`));
   return above === undefined ? undefined : key.slice(above.length + 1).split('/', 1)[0] || undefined;
 }
 
-function prefixOfKind(clusterId: string, kind: Kind): string {
-  return isDeployers(kind) ? deployerPrefix(clusterId) : clusterPrefix(clusterId);
+/** The part of a kind's keys before the cluster id. */
+export function rootOf(kind: Kind): string {
+  const info: KindInfo = kinds[kind];
+  return roots[info.root ?? 'cluster'];
 }
 
-function isDeployers(kind: Kind): boolean {
-  const info: KindInfo = kinds[kind];
-  return info.root === 'deployer';
+function prefixOfKind(clusterId: string, kind: Kind): string {
+  return `${rootOf(kind)}/${clusterId}/`;
 }
 
 const segmentsOf = Object.fromEntries(Object.entries(kinds).map(([kind, info]) => [kind, info.path.split('/')])) as Record<Kind, string[]>;
@@ -96,16 +102,16 @@ for (const kind of Object.keys(kinds) as Kind[]) {
 
 /** Kind and ids of a key, or undefined if it is not the key of a record of this cluster. */
 export function parseKey(clusterId: string, key: string): ParsedKey | undefined {
-  const deployers = key.startsWith(deployerPrefix(clusterId));
-  const prefix = deployers ? deployerPrefix(clusterId) : clusterPrefix(clusterId);
-  if (!key.startsWith(prefix)) return undefined;
+  const above = key.startsWith(root) ? root : Object.values(roots).find((one) => key.startsWith(one));
+  const prefix = `${above}/${clusterId}/`;
+  if (above === undefined || !key.startsWith(prefix)) return undefined;
   const found = key.slice(prefix.length).split('/');
   for (const kind of kindsBySize.get(found.length) ?? []) {
-    if (isDeployers(kind) !== deployers) continue;
+    if (rootOf(kind) !== above) continue;
     const ids = match(segmentsOf[kind], found);
     if (ids) return { kind, ids };
   }
-  return deployers ? undefined : parseReported(found);
+  return above === root ? parseReported(found) : undefined;
 }
 
 function parseReported([top, nodeId, ...path]: readonly string[]): ParsedKey | undefined {

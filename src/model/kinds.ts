@@ -34,6 +34,8 @@ export interface RecordByKind {
   'service-address': t.ServiceAddress;
   'audit-record': t.AuditRecord;
   'audit-head': t.AuditHead;
+  secret: t.Secret;
+  'secret-value': t.SecretValue;
 }
 export type Kind = keyof RecordByKind;
 export type AnyRecord = RecordByKind[Kind];
@@ -45,8 +47,8 @@ export interface KindInfo {
   schema: string;
   /** Path below the cluster's prefix. `{field}` is replaced by the value of that field. */
   path: string;
-  /** Set for records below the deployer's prefix instead of the cluster's. */
-  root?: 'deployer';
+  /** Set for records below another prefix than the cluster's. */
+  root?: 'deployer' | 'secrets';
   aliases: readonly string[];
   /** Whether an operator writes records of this kind. */
   operator: boolean;
@@ -189,4 +191,13 @@ export const kinds = {
     operator: false,
   },
   'audit-head': { title: 'AuditHead', schema: 'audit-head', root: 'deployer', path: 'audit-heads/{writer}', aliases: [], operator: false },
+  secret: { title: 'Secret', schema: 'secret', path: 'secrets/{scope}/{name}', aliases: ['secrets'], operator: false },
+  'secret-value': {
+    title: 'SecretValue',
+    schema: 'secret-value',
+    root: 'secrets',
+    path: 'values/{scope}/{name}/{version}',
+    aliases: [],
+    operator: false,
+  },
 } as const satisfies Record<Kind, KindInfo>;

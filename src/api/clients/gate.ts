@@ -24,6 +24,8 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   policy_refused: 403,
   not_found: 404,
   conflict: 409,
+  already_exists: 409,
+  too_large: 413,
 };
 
 /** Authenticates the requests of one listener. Its checks of open requests run from construction until `close`. */
@@ -70,7 +72,7 @@ export class ClientGate {
       const error = asPhotonError(thrown);
       this.#log.warn({ err: error }, 'could not answer a request');
       if (response.headersSent) response.destroy();
-      else refuse(response, statuses[error.code] ?? 503, error.code, error.message);
+      else refuse(response, statuses[error.code] ?? 503, error.code, error.describe(), error.next);
     }
   }
 
@@ -108,9 +110,9 @@ export class ClientGate {
   }
 }
 
-/** Ends the response with `{code, message}` as JSON, and closes the connection. */
-export function refuse(response: ServerResponse, status: number, code: ErrorCode, message: string): void {
-  const text = `${JSON.stringify({ code, message })}\n`;
+/** Ends the response with `{code, message, next}` as JSON, and closes the connection. */
+export function refuse(response: ServerResponse, status: number, code: ErrorCode, message: string, next?: string): void {
+  const text = `${JSON.stringify({ code, message, next })}\n`;
   response
     .writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text), connection: 'close' })
     .end(text);

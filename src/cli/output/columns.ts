@@ -347,6 +347,18 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'RELEASED', cell: (r, view) => ageOf(r.released_at, view.nowMs) },
   ],
   grant: grantColumns,
+  secret: [
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'SCOPE', cell: (r) => r.scope },
+    { name: 'VERSION', cell: (r) => r.versions[0]?.version ?? '' },
+    { name: 'CHANGED', cell: (r, view) => ageOf(r.versions[0]?.created_at, view.nowMs) },
+  ],
+  'secret-value': [
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'SCOPE', cell: (r) => r.scope },
+    { name: 'VERSION', cell: (r) => r.version },
+    { name: 'KEY', cell: (r) => r.key_id },
+  ],
   volume: [
     { name: 'SERVICE', cell: (r) => r.service },
     { name: 'SLOT', cell: (r) => r.slot },

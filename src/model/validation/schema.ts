@@ -23,6 +23,8 @@ import mtlsPolicy from '#schemas/mtls-policy.json' with { type: 'json' };
 import node from '#schemas/node.json' with { type: 'json' };
 import nodeReport from '#schemas/node-report.json' with { type: 'json' };
 import revokedCertificate from '#schemas/revoked-certificate.json' with { type: 'json' };
+import secret from '#schemas/secret.json' with { type: 'json' };
+import secretValue from '#schemas/secret-value.json' with { type: 'json' };
 import seenCalls from '#schemas/seen-calls.json' with { type: 'json' };
 import serviceAddress from '#schemas/service-address.json' with { type: 'json' };
 import serviceInstance from '#schemas/service-instance.json' with { type: 'json' };
@@ -84,6 +86,8 @@ const files: Record<SchemaFile, unknown> = {
   node,
   'node-report': nodeReport,
   'revoked-certificate': revokedCertificate,
+  secret,
+  'secret-value': secretValue,
   'seen-calls': seenCalls,
   'service-address': serviceAddress,
   'service-instance': serviceInstance,

@@ -3,13 +3,15 @@ import assert from 'node:assert/strict';
 import { seededRandom } from '#platform/random.ts';
 import { SimulatedClock } from '#platform/time/clock.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { SecretsContext } from '#ops/secrets/context.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
+import { memorySecrets } from './secrets.ts';
 
 const key = generateKey().privateKey;
 
-export interface TestOpContext extends OpContext {
+export interface TestOpContext extends SecretsContext {
   memory: MemoryStore;
   clock: SimulatedClock;
 }
@@ -19,7 +21,7 @@ export function opContext(): TestOpContext {
   const clock = new SimulatedClock(Date.UTC(2026, 11, 1));
   const memory = new MemoryStore(clock);
   const store = memory.client('ctl');
-  return {
+  const context = {
     store,
     clusterId: 'demo',
     random: seededRandom(1),
@@ -29,6 +31,7 @@ export function opContext(): TestOpContext {
     clock,
     memory,
   };
+  return { ...context, openSecrets: memorySecrets(context) };
 }
 
 /** Writes a record or any text, as another writer would. */

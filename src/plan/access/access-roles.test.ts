@@ -46,7 +46,7 @@ describe('access rights in the store', () => {
     for (const client of [{ kind: 'node', name: 'a' }, { kind: 'mesh' }, { kind: 'operator' }] as const)
       for (const { name, rights } of storeRoles('prod', client)) {
         assert.match(name, /^photoncloud\/prod\//);
-        for (const { prefix } of rights) assert.match(prefix, /^(photoncloud|deployer)\/clusters\/prod\//);
+        for (const { prefix } of rights) assert.match(prefix, /^(photoncloud|deployer|secrets)\/clusters\/prod\//);
       }
   });
 

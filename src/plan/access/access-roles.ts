@@ -2,7 +2,7 @@
 // Guarantees: a user's name fits into a certificate's common name, and no two clients share a user, not even in different clusters. Every
 // role but `root` has rights only below the prefixes of its own cluster. A node writes no key that another node's agent or sidecar reads.
 import { sha256Hex } from '#model/digest.ts';
-import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix } from '#model/keys.ts';
+import { clusterIn, clusterPrefix, covers, deployerPrefix, keyOf, prefixOf, reportsPrefix, secretsPrefix } from '#model/keys.ts';
 
 /** Roles of people, from the fewest rights to the most. */
 export const personRoles = ['viewer', 'deployer', 'operator', 'admin'] as const;
@@ -125,7 +125,7 @@ function rolesOfPerson(clusterId: string, person: PersonRole): StoreRole[] {
     case 'deployer':
       return [role(person, [...all.map(read), ...deployed.map((kind) => write(prefixOf(clusterId, kind)))])];
     case 'operator':
-      return [role(person, all.map(write))];
+      return [role(person, [...all, secretsPrefix(clusterId)].map(write))];
     case 'admin':
       return [...rolesOfPerson(clusterId, 'operator'), { name: rootRole, rights: [write('')] }];
   }

@@ -8,6 +8,7 @@ import { parseTimestamp } from '#model/time.ts';
 import type { AuthorityRecord } from '#plan/security/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
+import { createMasterKey } from '#pki/ca/master-keys.ts';
 import { readCertificate } from '#pki/x509/certificate.ts';
 import type { Context } from '#cli/context.ts';
 
@@ -59,7 +60,9 @@ export async function recordGeneration<T>(
   write: (facts: GenerationFacts) => Promise<T>,
 ): Promise<T> {
   try {
-    return await write(generationFacts(authorities));
+    const written = await write(generationFacts(authorities));
+    await createMasterKey(dirname(dir));
+    return written;
   } catch (thrown) {
     const unsure = thrown instanceof PhotonError && thrown.class === 'retryable';
     if (!found && !unsure) for (const path of [dir, rootKey]) if (path !== undefined) await rm(path, { recursive: true, force: true });

@@ -1,0 +1,95 @@
+// Gives secrets to people, and to the nodes of the instances that use them.
+// Guarantees: a node gets exactly the versions that one of its assignments names, as the store itself has it now. A person's reads,
+// changes and refused requests are audited.
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { ClientGate } from '#api/clients/gate.ts';
+import {
+  type InstanceSecretsAnswer,
+  type InstanceSecretsRequest,
+  secretMessageBytes,
+  type SecretsAnswer,
+  type SecretsRequest,
+} from '#api/protocol.ts';
+import { parseEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { ClientCertificate } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { secretTitle } from '#model/secrets.ts';
+import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
+import type { Clock, Log, Store } from '#platform/ports.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { Refusals } from './handshake-refusals.ts';
+import type { RelayOptions } from './relay.ts';
+import { readBody, readSecretsRequest } from './request-body.ts';
+import { denied } from './sign.ts';
+
+export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
+  store: Store;
+  clock: Clock;
+  log: Log;
+  clusterId: string;
+  vault: Vault;
+  refusals: Refusals;
+}
+
+export class SecretsApi {
+  readonly #options: SecretsApiOptions;
+  readonly #gate: ClientGate;
+
+  constructor(options: SecretsApiOptions) {
+    this.#options = options;
+    this.#gate = new ClientGate(options);
+  }
+
+  /** Answers the request of a person. */
+  handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    return this.#gate.admit(request, response, async (client) => {
+      this.#options.know(request.socket, client.fingerprint_sha256);
+      const answer = await this.#answer(client, readSecretsRequest(await readBody(request, secretMessageBytes)));
+      response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' }).end(JSON.stringify(answer));
+    });
+  }
+
+  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  async ofInstance(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
+    const { clusterId, store, vault } = this.#options;
+    const [node, { kv }] = await Promise.all([
+      store.get(keyOf(clusterId, 'node', nodeId)),
+      store.get(keyOf(clusterId, 'assignment', nodeId, service, instance)),
+    ]);
+    const parsed = node.kv && kv && parseEntry(clusterId, kv);
+    if (!parsed?.ok || parsed.kind !== 'assignment')
+      throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
+    const used = secretsOf(parsed.entry.record).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
+    const secrets = used.map(async (id) => ({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') }));
+    return { secrets: await Promise.all(secrets) };
+  }
+
+  close(): void {
+    this.#gate.close();
+  }
+
+  async #answer({ role, user }: ClientCertificate, { action, name, scope, value = '', version }: SecretsRequest): Promise<SecretsAnswer> {
+    const { refusals, vault } = this.#options;
+    const content = { scope, name, value: Buffer.from(value, 'base64') };
+    const refusal = secretRefusal(role, content);
+    if (refusal !== undefined) {
+      refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
+      throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
+    }
+    switch (action) {
+      case 'version':
+        return { version: (await vault.versionsOf([content]))[0] ?? '' };
+      case 'create':
+      case 'set':
+        return vault.put(content, user, action === 'create');
+      case 'read': {
+        const found = await vault.read({ scope, name }, version, user);
+        return { version: found.version, value: found.value.toString('base64') };
+      }
+      case 'delete':
+        await vault.delete(content, user);
+        return {};
+    }
+  }
+}

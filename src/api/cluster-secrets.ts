@@ -1,0 +1,98 @@
+// Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
+// Guarantees: a value goes only to a server with a certificate of the cluster's CA.
+import { type ErrorCode, PhotonError } from '#model/errors.ts';
+import { largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import { type ApiAnswer, callApi } from './client.ts';
+import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
+import type { ClientIdentity } from './clients/register.ts';
+import { paths, secretMessageBytes, type SecretsAnswer, type SecretsRequest } from './protocol.ts';
+
+/** Errors that every controller would give. */
+const finalCodes: readonly ErrorCode[] = [
+  'invalid_argument',
+  'invalid_record',
+  'too_large',
+  'not_found',
+  'already_exists',
+  'conflict',
+  'api_denied',
+];
+
+/** The caller must call `close`. */
+export class ClusterSecrets {
+  readonly #options: PersonOptions;
+  readonly #own: ClientIdentity;
+
+  private constructor(options: PersonOptions, own: ClientIdentity) {
+    this.#options = options;
+    this.#own = own;
+  }
+
+  static async open(options: PersonOptions): Promise<ClusterSecrets> {
+    return new ClusterSecrets(options, (await openIdentity(options)).own);
+  }
+
+  async versionsOf(contents: readonly SecretContent[]): Promise<string[]> {
+    const answers = await this.#ask(...contents.map((content) => requestOf('version', content)));
+    return answers.map(({ version = '' }) => version);
+  }
+
+  async put(content: SecretContent, isNew = false): Promise<{ version: string; changed: boolean }> {
+    const [{ changed = false, version = '' } = {}] = await this.#ask(requestOf(isNew ? 'create' : 'set', content));
+    return { version, changed };
+  }
+
+  async read({ name, scope }: SecretId, asked?: string): Promise<{ version: string; value: Buffer }> {
+    const [{ value = '', version = '' } = {}] = await this.#ask({
+      action: 'read',
+      scope,
+      name,
+      ...(asked !== undefined && { version: asked }),
+    });
+    return { version, value: Buffer.from(value, 'base64') };
+  }
+
+  async delete({ name, scope }: SecretId): Promise<void> {
+    await this.#ask({ action: 'delete', scope, name });
+  }
+
+  close(): Promise<void> {
+    return this.#own.close();
+  }
+
+  #ask(...requests: SecretsRequest[]): Promise<SecretsAnswer[]> {
+    return withController(this.#options, async (api, roots) => {
+      const answers: SecretsAnswer[] = [];
+      for (const body of requests) {
+        const answer = await callApi(api, {
+          method: 'POST',
+          path: paths.secrets,
+          roots,
+          own: this.#own,
+          body,
+          largestAnswer: secretMessageBytes,
+        });
+        if (answer.status !== 200) throw errorOf(api, answer);
+        answers.push(answer.fields);
+      }
+      return answers;
+    });
+  }
+}
+
+function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
+  const { name, scope, value } = content;
+  if (value.length > largestSecretBytes)
+    throw new PhotonError('too_large', `the value has ${value.length} bytes`, {
+      where: secretTitle(content),
+      expected: `at most ${largestSecretBytes}`,
+    });
+  return { action, scope, name, value: value.toString('base64') };
+}
+
+function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {
+  const { code, message = `the controller answered ${status}`, next } = fields as Partial<Record<string, string>>;
+  const known = finalCodes.find((one) => one === code);
+  const details = { ...(!known && { where: api }), ...(next !== undefined && { next }) };
+  return new PhotonError(known ?? 'api_unreachable', message, details);
+}

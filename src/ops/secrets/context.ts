@@ -1,0 +1,32 @@
+// The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
+import type { SecretContent, SecretId } from '#model/secrets.ts';
+import type { OpContext } from '#ops/context.ts';
+
+/** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */
+export interface Secrets {
+  /** The version that each value has, or would get. Writes no secret. */
+  versionsOf(contents: readonly SecretContent[]): Promise<string[]>;
+  /** Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. */
+  put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean }>;
+  /** By default the current version. It is audited. Throws `not_found`. */
+  read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
+  /** Throws `not_found`, and `conflict` if the secret is in use. */
+  delete(id: SecretId): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** The context of operations that need values of secrets. */
+export interface SecretsContext extends OpContext {
+  /** Needs a controller, so operations call it only if they must. */
+  openSecrets: () => Promise<Secrets>;
+}
+
+/** Opens the secrets while `use` runs. */
+export async function withSecrets<R>(context: SecretsContext, use: (secrets: Secrets) => Promise<R>): Promise<R> {
+  const secrets = await context.openSecrets();
+  try {
+    return await use(secrets);
+  } finally {
+    await secrets.close();
+  }
+}

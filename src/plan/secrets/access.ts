@@ -1,0 +1,20 @@
+// Decides what a person may do with a secret, and which secrets a record uses. Pure.
+import type { Assignment, Service } from '#model/generated.ts';
+import { clusterScope, scopeOf, type SecretId } from '#model/secrets.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
+
+/** Why the person may not read, compare or change a secret; undefined if that is allowed. */
+export function secretRefusal(role: PersonRole, { scope }: SecretId): string | undefined {
+  if (scope === clusterScope) return "the cluster's own keys are only for controllers";
+  return role === 'viewer' ? 'this needs the role deployer, and you have viewer' : undefined;
+}
+
+/** A secret that a record needs. Without a version, no instance can start. */
+export interface UsedSecret extends SecretId {
+  version: string | undefined;
+}
+
+/** The secrets of a service or an assignment. */
+export function secretsOf({ run, stack }: Pick<Assignment | Service, 'run' | 'stack'>): UsedSecret[] {
+  return (run?.secrets ?? []).map(({ name, version }) => ({ scope: scopeOf(stack), name, version }));
+}

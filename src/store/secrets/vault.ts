@@ -1,0 +1,178 @@
+// Reads and writes secrets in the store, for a controller (ADR 18).
+// Guarantees: no plaintext enters the store, the audit or an error. A change and its audit record are one transaction. A secret that a
+// service or an instance uses is not deleted, and neither is a version that a kept revision names.
+// Callers must: check who asks.
+import { createHmac, randomBytes } from 'node:crypto';
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Secret } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { clusterScope, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { timestamp } from '#model/time.ts';
+import type { MasterKeys } from '#pki/ca/master-keys.ts';
+import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
+import type { Clock, Store } from '#platform/ports.ts';
+import type { Act, AuditChain } from '#store/audit/chain.ts';
+import type { Write } from '#store/commit.ts';
+import { decrypt, encrypt } from './cipher.ts';
+import { findUsers } from './uses.ts';
+
+export interface VaultOptions {
+  store: Store;
+  clusterId: string;
+  clock: Clock;
+  audit: AuditChain;
+  keys: MasterKeys;
+}
+
+export interface Stored {
+  version: string;
+  /** False if it was the current version already. */
+  changed: boolean;
+}
+
+const attempts = 16;
+
+/** Every call throws the `store_*` errors, and `invalid_config` if this controller lacks the master key. */
+export class Vault {
+  readonly #options: VaultOptions;
+
+  constructor(options: VaultOptions) {
+    this.#options = options;
+  }
+
+  /** The version that each value has, or would get. */
+  async versionsOf(contents: readonly SecretContent[]): Promise<string[]> {
+    const key = await this.own('version-key', () => randomBytes(32));
+    return contents.map(({ name, scope, value }) =>
+      createHmac('sha256', key).update(`${scope}/${name}/`).update(value).digest('hex').slice(0, 16),
+    );
+  }
+
+  /** Makes a value the current version. With `isNew` it throws `already_exists`. */
+  async put(content: SecretContent, actor: string, isNew = false): Promise<Stored> {
+    const [version = ''] = await this.versionsOf([content]);
+    return { version, changed: await this.#put({ ...content, version }, actor, isNew) };
+  }
+
+  /** Throws `not_found`, and `invalid_record` if the value can't be decrypted. Leaves no audit record. */
+  async value(id: SecretVersionId): Promise<Buffer> {
+    const { clusterId, keys, store } = this.#options;
+    const { kv } = await store.get(this.#valueKey(id));
+    if (!kv) throw new PhotonError('not_found', `has no version ${id.version}`, { where: secretTitle(id) });
+    const parsed = parseEntry(clusterId, kv);
+    if (!parsed?.ok || parsed.kind !== 'secret-value')
+      throw new PhotonError('invalid_record', `the record of version ${id.version} is invalid`, {
+        where: secretTitle(id),
+        next: 'Set the secret again',
+      });
+    const { ciphertext, key_id: keyId } = parsed.entry.record;
+    return decrypt(await keys.find(keyId), clusterId, id, ciphertext);
+  }
+
+  /** A version for a person, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
+  async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
+    const version = asked ?? (await this.#current(id));
+    if (version === undefined) throw missing(id);
+    const value = await this.value({ ...id, version });
+    await this.#retry(id, () => this.#commit([], { actor, action: 'secret_read', subject: secretTitle(id), reason: `version ${version}` }));
+    return { version, value };
+  }
+
+  /** Deletes all versions. Throws `not_found`, and `conflict` if the secret is in use. */
+  async delete(id: SecretId, actor: string): Promise<void> {
+    const { clusterId, store } = this.#options;
+    await this.#retry(id, async () => {
+      const { key, expect } = await this.#record(id);
+      if (expect === 0) throw missing(id);
+      const users = (await findUsers(store, clusterId, id)).filter(({ kind }) => kind !== 'revision');
+      if (users.length > 0)
+        throw new PhotonError('conflict', `is in use by ${[...new Set(users.map(({ service }) => `service/${service}`))].join(', ')}`, {
+          where: secretTitle(id),
+          next: 'Remove it there, and wait until the rollout has ended',
+        });
+      const { kvs } = await store.list(prefixOf(clusterId, 'secret-value', id.scope, id.name), { keysOnly: true });
+      const writes = [{ key, expect }, ...kvs.map((kv) => ({ key: kv.key, expect: kv.modRevision }))];
+      return this.#commit(writes, { actor, action: 'secret_deleted', subject: secretTitle(id) });
+    });
+  }
+
+  /** A key of the cluster itself. The first controller that needs it creates it. */
+  async own(name: string, create: () => Buffer | Promise<Buffer>): Promise<Buffer> {
+    const id = { scope: clusterScope, name };
+    if ((await this.#current(id)) === undefined)
+      await this.#put({ ...id, version: randomBytes(8).toString('hex'), value: await create() }, 'controller', true).catch(
+        (thrown: unknown) => {
+          if (!(thrown instanceof PhotonError && thrown.code === 'already_exists')) throw thrown;
+        },
+      );
+    return this.value({ ...id, version: (await this.#current(id)) ?? 'none' });
+  }
+
+  async #put(content: SecretContent & SecretVersionId, actor: string, isNew: boolean): Promise<boolean> {
+    const { clock, clusterId, keys, store } = this.#options;
+    const { name, scope, version } = content;
+    let isChanged = true;
+    await this.#retry(content, async () => {
+      const { expect, key, versions } = await this.#record(content);
+      if (isNew && expect !== 0) throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
+      // Setting the same value again repairs a damaged record.
+      isChanged =
+        versions[0]?.version !== version ||
+        (await this.value(content).then(
+          () => false,
+          () => true,
+        ));
+      if (!isChanged) return true;
+      const users = versions.length < keptVersions ? [] : await findUsers(store, clusterId, content);
+      const next = { version, created_at: timestamp(clock.now()), created_by: actor };
+      const { dropped, kept } = nextVersions(versions, next, new Set(users.flatMap((user) => user.version ?? [])));
+      const { kvs } = await store.list(prefixOf(clusterId, 'secret-value', scope, name), { keysOnly: true });
+      const writeOf = (one: string): Write => {
+        const valueKey = this.#valueKey({ scope, name, version: one });
+        return { key: valueKey, expect: kvs.find((kv) => kv.key === valueKey)?.modRevision ?? 0 };
+      };
+      const writes = [
+        { key, expect, value: encodeRecord({ scope, name, versions: kept } satisfies Secret) },
+        { ...writeOf(version), value: encodeRecord(encrypt(await keys.current(), clusterId, content, content.value)) },
+        ...dropped.map(writeOf),
+      ];
+      const action = expect === 0 ? 'secret_created' : 'secret_updated';
+      return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` });
+    });
+    return isChanged;
+  }
+
+  async #current(id: SecretId): Promise<string | undefined> {
+    return (await this.#record(id)).versions[0]?.version;
+  }
+
+  /** An invalid record has no versions, and can be replaced or deleted. */
+  async #record({ name, scope }: SecretId): Promise<Write & Pick<Secret, 'versions'>> {
+    const { clusterId, store } = this.#options;
+    const key = keyOf(clusterId, 'secret', scope, name);
+    const { kv } = await store.get(key);
+    const parsed = kv && parseEntry(clusterId, kv);
+    return { key, expect: kv?.modRevision ?? 0, versions: parsed?.ok && parsed.kind === 'secret' ? parsed.entry.record.versions : [] };
+  }
+
+  #valueKey({ name, scope, version }: SecretVersionId): string {
+    return keyOf(this.#options.clusterId, 'secret-value', scope, name, version);
+  }
+
+  /** False after a conflict. */
+  async #commit(writes: readonly Write[], act: Omit<Act, 'result'>): Promise<boolean> {
+    const outcome = await this.#options.audit.commit({ writes }, [{ ...act, result: 'done' }]);
+    if (outcome.status === 'failed') throw outcome.error;
+    return outcome.status === 'done';
+  }
+
+  async #retry(id: SecretId, write: () => Promise<boolean>): Promise<void> {
+    for (let attempt = 0; attempt < attempts; attempt++) if (await write()) return;
+    throw new PhotonError('conflict', `changed during all ${attempts} attempts to write it`, { where: secretTitle(id), next: 'Try again' });
+  }
+}
+
+function missing(id: SecretId): PhotonError {
+  return new PhotonError('not_found', 'does not exist', { where: secretTitle(id) });
+}

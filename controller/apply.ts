@@ -60,7 +60,9 @@ export class Applier {
     const desired = new Set(actions.map(nameOf));
     for (const name of this.#backoffs.keys()) if (!desired.has(name)) this.#backoffs.delete(name);
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
-    const outcomes = await commitActions(this.#ports, due, fence);
+    // The transactions of one commit have no order, and a sidecar must find the record of a service that is placed.
+    const { targets = [], others = [] } = Object.groupBy(due, ({ kind }) => (kind === 'target_write' ? 'targets' : 'others'));
+    const outcomes = new Map([...(await commitActions(this.#ports, targets, fence)), ...(await commitActions(this.#ports, others, fence))]);
     const applied: Applied = { done: [], conflicts: 0, failed: 0, fenced: false };
     for (const action of due) {
       const outcome = outcomes.get(action);

@@ -126,6 +126,19 @@ test('a service is placed, and an idle controller writes nothing', async () => {
   await bed.close();
 });
 
+test('the record for sidecars is written before the first instance of its service', async () => {
+  const bed = new Bed();
+  await bed.meta();
+  await bed.nodes('a');
+  await bed.start('one');
+  await bed.service('web');
+  await bed.count('web', 1);
+  const [instance] = (await bed.operator.list(`${clusterPrefix(clusterId)}instances/web/`)).kvs;
+  const { kv: target } = await bed.operator.get(key('call-target', 'web'));
+  assert.ok(target && instance && target.createRevision < instance.createRevision);
+  await bed.close();
+});
+
 test('after three lease times without a controller, no instance moves, and a lost node gets its full grace period', async () => {
   const bed = new Bed();
   await bed.meta();

@@ -11,6 +11,7 @@ import { timingsOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/keys.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
+import { planCallTargets } from '#plan/cluster/call-targets.ts';
 import { type OwnerlessSince, planCertificates } from '#plan/cluster/certificates/revoke-orphaned.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf } from '#plan/cluster/events.ts';
@@ -352,7 +353,7 @@ class ClusterController implements Controller {
     const snapshot = this.#view.snapshot(this.#mirror.revision, this.#images?.answers);
     const plan = planCluster(snapshot, this.#planCache);
     this.#images?.ask(plan.images);
-    plan.actions.push(...this.#shares.plan());
+    plan.actions.push(...planCallTargets(snapshot.tables), ...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);
       plan.actions.push(...actions);

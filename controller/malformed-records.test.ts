@@ -90,6 +90,7 @@ const records: Readonly<Record<string, (world: World) => string>> = {
   liveness: () => key('liveness', 'a'),
   service: () => key('service', 'web'),
   status: () => key('service-status', 'web'),
+  'call target': () => key('call-target', 'web'),
   instance: ({ instance }) => instance,
   assignment: ({ assignment }) => assignment,
   ingress: () => key('ingress', 'a'),

@@ -342,7 +342,7 @@ describe('discovery', () => {
     const agent = await mesh.start();
     assert.equal(await get(), 'credit-0');
     await mesh.put(keyOf(clusterId, 'policy', 'all'), '{"mode":"disab');
-    await mesh.put(keyOf(clusterId, 'service', 'creditservice'), '[]');
+    await mesh.put(keyOf(clusterId, 'call-target', 'creditservice'), '[]');
     await mesh.put(keyOf(clusterId, 'instance', 'creditservice', 'credit-0'), 'no');
     await mesh.instance('creditservice', 'marker', undefined, { state: 'starting' });
     await waitFor('the warnings', () => mesh.logLines.filter(({ msg }) => /is not a valid record/.test(String(msg))).length >= 3);
@@ -548,16 +548,15 @@ describe('tries', () => {
 });
 
 describe('other ways to call', () => {
-  it('a service with a deleted record can be called while it has instances, also on open connections', async () => {
+  it('an instance that arrives before the record of its service is called with mTLS', async () => {
     await startCredit(['credit-0']);
+    await mesh.remove(keyOf(clusterId, 'call-target', 'creditservice'));
     await mesh.start();
     assert.equal(await get(), 'credit-0');
-    await mesh.remove(keyOf(clusterId, 'service', 'creditservice'));
-    await waitFor('the deleted record to be noticed', () => mesh.agent.endpoints('creditservice').exists);
-    for (let count = 0; count < 20; count++) {
-      assert.equal(await get(), 'credit-0');
-    }
-    assert.deepEqual(mesh.refusals(), []);
+    assert.deepEqual(
+      mesh.agent.endpoints('creditservice').ways.map(({ transport }) => transport),
+      ['mtls'],
+    );
   });
 
   it('CONNECT passes bytes to the service', async () => {

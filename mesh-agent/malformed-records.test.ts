@@ -14,7 +14,7 @@ import { clusterId, Mesh } from './testing/fixture.ts';
 const ids = ['credit-0', 'credit-1'];
 const records = {
   meta: keyOf(clusterId, 'cluster'),
-  service: keyOf(clusterId, 'service', 'creditservice'),
+  service: keyOf(clusterId, 'call-target', 'creditservice'),
   instance: keyOf(clusterId, 'instance', 'creditservice', 'credit-0'),
   policy: keyOf(clusterId, 'policy', 'all'),
   revoked: keyOf(clusterId, 'revoked-certificate', '0'.repeat(64)),

@@ -345,7 +345,6 @@ export class MeshService {
       policies: discovery.policies(),
       meshAccess: discovery.meshAccess(),
       target: name,
-      // A missing record is known to be missing: instances may outlive it for a moment.
       targetService: own ? own.record : 'unknown',
       settings: { ...settings, config: mode },
     };

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
 import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { targetSpecOf } from '#model/call-target.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
@@ -59,7 +60,7 @@ export function declareCluster(store: Store): Promise<void> {
 async function declareService(store: Store, name: string, { path: protocol, traffic }: Kind, meshPort: number): Promise<void> {
   // An open connection counts as a running request, so allow as many as the ports accept.
   const service: Service = { name, protocol, ports: { [protocol]: 8080 }, traffic: { max_requests: 4096, ...traffic } };
-  await put(store, keyOf(clusterId, 'service', name), service);
+  await put(store, keyOf(clusterId, 'call-target', name), { service: name, spec: targetSpecOf(service) });
   const instance: ServiceInstance = {
     instance_id: name,
     service: name,

@@ -1,5 +1,7 @@
 // Checks that the cluster converged after the last fault. Each result describes a difference from the operator's desired state.
 import type { Scene } from './operations/scene.ts';
+import { targetSpecOf } from '#model/call-target.ts';
+import { sameJson } from '#model/json.ts';
 import { parseKey, keyOf } from '#model/keys.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { revisionOf } from '#model/digest.ts';
@@ -45,6 +47,8 @@ function ofService(history: History, service: Service): string[] {
   }
   if (instances.length !== expected) found.push(`${service.name} has ${instances.length} of ${expected} instances`);
   if (new Set(instances.map(({ slot }) => slot)).size !== instances.length) found.push(`${service.name} has two instances in one slot`);
+  if (!sameJson(history.record('call-target', key('call-target', service.name))?.spec, targetSpecOf(service)))
+    found.push(`sidecars read another record of ${service.name}`);
   const status = history.record('service-status', key('service-status', service.name));
   const modRevision = history.stored.get(key('service', service.name))?.modRevision;
   if (status?.observed_mod_revision !== modRevision) found.push(`the status of ${service.name} belongs to another revision of its record`);

@@ -10,6 +10,7 @@ import { MemoryStore } from '#store/testing/memory-store.ts';
 import { Discovery } from './discovery.ts';
 
 const clusterId = 'demo';
+const spec = { ports: { http: 80 }, protocol: 'http' };
 
 test('unknown service names do not use up the room for existing ones', async () => {
   const clock = new SimulatedClock();
@@ -17,8 +18,7 @@ test('unknown service names do not use up the room for existing ones', async () 
   const operator = server.client('operator');
   const put = (key: string, record: object) => operator.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) });
-  for (const name of ['ledger', 'credit', 'billing'])
-    await put(keyOf(clusterId, 'service', name), { name, ports: { http: 80 }, protocol: 'http' });
+  for (const name of ['ledger', 'credit', 'billing']) await put(keyOf(clusterId, 'call-target', name), { service: name, spec });
   const ports = { store: server.client('mesh'), clock, random: seededRandom(1), log: silentLog };
   const discovery = new Discovery({ ...ports, clusterId, stateDir: undefined, idleMs: 600_000, maxTargets: 3 });
   const asked = async (service: string) => {
@@ -148,7 +148,7 @@ test('with a newer format, a sidecar keeps the instances that it knows until the
       state,
     });
   const known = (): number => discovery.target('web')?.endpoints.length ?? 0;
-  await put(keyOf(clusterId, 'service', 'web'), { name: 'web', ports: { http: 80 }, protocol: 'http' });
+  await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web', spec });
   await instance('web-1', '10.0.0.1', 'ready');
   await clock.until(() => known() === 1, 10_000, 'the instance');
   await put(keyOf(clusterId, 'cluster'), { ...meta, format: 99, environment: 'invented later' });
@@ -162,13 +162,26 @@ test('with a newer format, a sidecar keeps the instances that it knows until the
   await discovery.close();
 });
 
+test('a service is unknown while it has an instance but no record, and if its record says that it is invalid', async () => {
+  const { clock, discovery, put } = await restoredStore();
+  const place = { node_id: 'node-1', ip: '10.0.0.1', port: 80, state: 'ready' };
+  await put(keyOf(clusterId, 'instance', 'web', 'web-1'), { instance_id: 'web-1', service: 'web', ...place });
+  await clock.until(() => discovery.target('web')?.endpoints.length === 1, 10_000, 'the instance');
+  assert.equal(discovery.target('web')?.record, 'unknown');
+  await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web' });
+  await clock.until(() => discovery.target('web')?.record === undefined, 10_000, 'the record without a service');
+  await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web', invalid: true });
+  await clock.until(() => discovery.target('web')?.record === 'unknown', 10_000, 'the record of an invalid service');
+  await discovery.close();
+});
+
 test('once a restored store is accepted, an instance that it does not have is no longer called', async () => {
   const { clock, discovery, put, meta, mark, backUp, restore } = await restoredStore();
   const instance = (id: string, ip: string) => {
     const place = { node_id: 'node-1', ip, port: 80, mesh_port: 81, state: 'ready' };
     return put(keyOf(clusterId, 'instance', 'web', id), { instance_id: id, service: 'web', ...place });
   };
-  await put(keyOf(clusterId, 'service', 'web'), { name: 'web', ports: { http: 80 }, protocol: 'http' });
+  await put(keyOf(clusterId, 'call-target', 'web'), { service: 'web', spec });
   await instance('web-1', '10.0.0.1');
   backUp();
   await instance('web-2', '10.0.0.2');

@@ -7,10 +7,11 @@ import { contain } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
-import type { ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, Service, ServiceInstance } from '#model/generated.ts';
+import type { TargetSpec } from '#model/call-target.ts';
+import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, ServiceInstance } from '#model/generated.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/address.ts';
-import { calledProtocolOf, declaredPortsOf, extraPortsOf, hasEveryPort } from '#model/defaults.ts';
+import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/defaults.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { refusedFrom } from '#plan/security/revocation.ts';
@@ -35,16 +36,16 @@ export interface Endpoint {
 export interface Target {
   /** The store or the saved file has been read. */
   known: boolean;
-  /** A Service record exists, or an instance of it. */
+  /** Its record exists, or an instance of it. */
   exists: boolean;
   record: PolicyTarget;
   meshMode: 'agent' | 'none';
   /** False for a queue worker or a job: nothing can call it. */
   hasPort: boolean;
-  protocol: Service['protocol'] | undefined;
+  protocol: TargetSpec['protocol'] | undefined;
   stack: string | undefined;
   /** Timeouts and retries that the service defines. */
-  traffic: Service['traffic'];
+  traffic: TargetSpec['traffic'];
   /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. */
   endpoints: Endpoint[];
   /** An instance is starting, and may be ready at any moment. */
@@ -261,7 +262,7 @@ export class Discovery {
       known: this.#known,
       file,
       // The history shows a restored store also if nothing of the service changes.
-      prefixes: [keyOf(clusterId, 'history'), keyOf(clusterId, 'service', service), prefixOf(clusterId, 'instance', service)],
+      prefixes: [keyOf(clusterId, 'history'), keyOf(clusterId, 'call-target', service), prefixOf(clusterId, 'instance', service)],
       onChange: () => this.#targetChanged(service),
     });
     const opened = records.open().catch((thrown: unknown) => log.error({ err: thrown, service }, 'could not watch a service'));
@@ -387,7 +388,7 @@ export class Discovery {
   }
 
   #targetOf(service: string, watched: Watched): Target {
-    watched.target ??= describeTarget(watched.records, keyOf(this.#options.clusterId, 'service', service));
+    watched.target ??= describeTarget(watched.records, keyOf(this.#options.clusterId, 'call-target', service));
     return watched.target;
   }
 
@@ -411,20 +412,22 @@ function isMissing({ known, exists }: Target): boolean {
   return known && !exists;
 }
 
-function describeTarget(records: Records, serviceKey: string): Target {
-  const found = records.get(serviceKey)?.record as Service | undefined;
-  const broken = records.isBroken(serviceKey);
+function describeTarget(records: Records, key: string): Target {
+  const record = records.get(key)?.record as CallTarget | undefined;
+  const found = record?.spec;
   const saved = [...records.all()].filter(({ kind }) => kind === 'instance').map(({ record }) => record as ServiceInstance);
   // The file may be from the shutdown of this machine, and the ready instances may be off by now.
   const hasReturned = (one: ServiceInstance): boolean => records.isFromFile && one.state === 'unhealthy' && one.reason_code === 'rebooting';
   const instances = saved.map((one): ServiceInstance => (hasReturned(one) ? { ...one, state: 'ready' } : one));
+  // An instance can arrive before the record of its service, which may require mTLS.
+  const isUnknown = record ? record.invalid === true : !records.isKnown || records.isBroken(key) || instances.length > 0;
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
-  const isExact = found !== undefined && hasEveryPort(found);
+  const isExact = found?.every_port === true;
   const callable = instances.filter((one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running');
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
-    exists: found !== undefined || broken || instances.length > 0,
-    record: found ?? (broken || !records.isKnown ? 'unknown' : undefined),
+    exists: record !== undefined || records.isBroken(key) || instances.length > 0,
+    record: found ?? (isUnknown ? 'unknown' : undefined),
     meshMode: found?.mesh_mode ?? 'agent',
     hasPort,
     protocol: found?.protocol,
@@ -450,7 +453,7 @@ function atPort(target: Target, { port, udp }: Omit<CalledPort, 'service'>): Tar
   return found ?? (udp || target.isExact ? { ...target, hasPort: true, protocol: 'tcp', endpoints: [], isStarting: true } : target);
 }
 
-function udpPortsOf(service: Service, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+function udpPortsOf(service: TargetSpec, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
   const targets = (service.udp_ports ?? []).map((port): [number, Target] => {
     const endpoints = preferredOf(callable).map((one) => ({ ...endpointOf(one, undefined), namedPort: { port, isUdp: true } }));
     return [port, { ...target, hasPort: true, protocol: 'tcp', endpoints, extra: new Map() }];
@@ -459,7 +462,7 @@ function udpPortsOf(service: Service, callable: readonly ServiceInstance[], targ
 }
 
 /** A service of a stack at each port that it declares, or at which an instance listens. */
-function everyPortOf(service: Service, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
+function everyPortOf(service: TargetSpec, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
   const main = service.ports[service.protocol];
   const protocols = new Map([[main, service.protocol], ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const)]);
   const byPort = new Map(declaredPortsOf(service).map((port) => [port, new Set<ServiceInstance>()]));

@@ -10,6 +10,7 @@ import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
 import { createLog } from '#platform/log.ts';
 import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
+import { targetSpecOf } from '#model/call-target.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
@@ -193,12 +194,13 @@ export class Mesh {
     for (const store of [this.store, ...this.followers]) await store.transact([], [{ type: 'delete', key }]);
   }
 
+  /** Writes what a controller derives from this service. */
   service(name: string, rest: Partial<Service> = {}): Promise<void> {
     const record: Service = { name, protocol: 'http', ports: { http: 8080 }, ...rest };
-    return this.put(keyOf(clusterId, 'service', name), encodeRecord(record));
+    return this.put(keyOf(clusterId, 'call-target', name), encodeRecord({ service: name, spec: targetSpecOf(record) }));
   }
 
-  instance(service: string, id: string, meshPort: number | undefined, rest: Partial<ServiceInstance> = {}): Promise<void> {
+  async instance(service: string, id: string, meshPort: number | undefined, rest: Partial<ServiceInstance> = {}): Promise<void> {
     const record: ServiceInstance = {
       instance_id: id,
       service,
@@ -210,7 +212,10 @@ export class Mesh {
       ...(meshPort === undefined ? {} : { mesh_port: meshPort }),
       ...rest,
     };
-    return this.put(keyOf(clusterId, 'instance', service, id), encodeRecord(record));
+    const target = keyOf(clusterId, 'call-target', service);
+    // As a controller does for an instance without a service.
+    if (!(await this.store.get(target)).kv) await this.put(target, encodeRecord({ service }));
+    await this.put(keyOf(clusterId, 'instance', service, id), encodeRecord(record));
   }
 
   policy(id: string, source: string, target: string, mode: Resolution['mode'], mtlsRequired: boolean): Promise<void> {

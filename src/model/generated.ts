@@ -161,6 +161,7 @@ export interface Records {
   AuditHead?: AuditHead;
   AuditRecord?: AuditRecord;
   CertificateAuthorities?: CertificateAuthorities;
+  CallTarget?: CallTarget;
   CertificateBinding?: CertificateBinding;
   ClientCertificate?: ClientCertificate;
   ClusterMeta?: ClusterMeta;
@@ -1100,6 +1101,125 @@ export interface CertificateAuthorities {
      */
     since: string;
   }[];
+}
+/**
+ * What sidecars read of a service: key `targets/{service}`. The controller derives it, and keeps it while the service has instances.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "CallTarget".
+ */
+export interface CallTarget {
+  service: DnsLabel;
+  /**
+   * From the last valid record of the service; absent if it never had one.
+   */
+  spec?: {
+    /**
+     * Protocol of the service.
+     */
+    protocol: 'http' | 'grpc' | 'tcp';
+    /**
+     * Its main port.
+     */
+    ports: {
+      http?: Port;
+      grpc?: Port;
+      tcp?: Port;
+    };
+    /**
+     * Its extra ports.
+     *
+     * @maxItems 32
+     */
+    extra_ports?: ExtraPort[];
+    /**
+     * Its UDP ports.
+     *
+     * @maxItems 32
+     */
+    udp_ports?: Port[];
+    /**
+     * Its name leads to every port of its containers.
+     */
+    every_port?: boolean;
+    /**
+     * Whether callers must use mTLS if no policy applies.
+     */
+    mtls_required?: boolean;
+    /**
+     * Whether each instance has a sidecar.
+     */
+    mesh_mode?: 'agent' | 'none';
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+    traffic?: Traffic;
+    /**
+     * It has routes, so ingress nodes may call it unless a policy denies that.
+     */
+    has_routes?: boolean;
+  };
+  /**
+   * The record of the service was never valid. Its callers need mTLS unless a policy decides.
+   */
+  invalid?: boolean;
+}
+/**
+ * A further port of the app.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "extra_port".
+ */
+export interface ExtraPort {
+  /**
+   * A TCP port.
+   */
+  port: number;
+  /**
+   * Protocol of the port.
+   */
+  protocol?: 'http' | 'grpc' | 'tcp';
+  /**
+   * A TCP port.
+   */
+  host_port?: number;
+}
+/**
+ * How other services call this one through the mesh.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "traffic".
+ */
+export interface Traffic {
+  /**
+   * Milliseconds until the response must begin, over all attempts. gRPC has its own deadlines.
+   */
+  timeout_ms?: number;
+  /**
+   * The same for one attempt. Default: timeout_ms.
+   */
+  try_timeout_ms?: number;
+  /**
+   * Retries of a call that may have been sent, if it is idempotent.
+   */
+  retries?: number;
+  /**
+   * Maximum number of open calls from one caller to one instance; further calls wait. For protocol tcp, each open connection counts.
+   */
+  max_requests?: number;
+  /**
+   * Milliseconds that a call may wait for a free, starting or returning instance.
+   */
+  queue_ms?: number;
+  /**
+   * Call instances on the caller's own node first, while one of them is healthy.
+   */
+  prefer_local?: boolean;
+  /**
+   * Protocol grpc only: send the caller's identity to the app in x-photoncloud-peer, which makes each call more expensive. HTTP services always get it.
+   */
+  peer_id?: boolean;
 }
 /**
  * The latest certificate of a service or node: key `mtls/certs/services/{service}` or `mtls/certs/nodes/{node_id}`. Contains no key and no PEM.
@@ -2648,26 +2768,6 @@ export interface ServiceRevision {
   number?: number;
 }
 /**
- * A further port of the app.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "extra_port".
- */
-export interface ExtraPort {
-  /**
-   * A TCP port.
-   */
-  port: number;
-  /**
-   * Protocol of the port.
-   */
-  protocol?: 'http' | 'grpc' | 'tcp';
-  /**
-   * A TCP port.
-   */
-  host_port?: number;
-}
-/**
  * How to probe readiness.
  */
 export interface Health1 {
@@ -2976,39 +3076,7 @@ export interface Service {
    * @maxItems 64
    */
   upstreams?: Upstream[];
-  /**
-   * How other services call this one through the mesh.
-   */
-  traffic?: {
-    /**
-     * Milliseconds until the response must begin, over all attempts. gRPC has its own deadlines.
-     */
-    timeout_ms?: number;
-    /**
-     * The same for one attempt. Default: timeout_ms.
-     */
-    try_timeout_ms?: number;
-    /**
-     * Retries of a call that may have been sent, if it is idempotent.
-     */
-    retries?: number;
-    /**
-     * Maximum number of open calls from one caller to one instance; further calls wait. For protocol tcp, each open connection counts.
-     */
-    max_requests?: number;
-    /**
-     * Milliseconds that a call may wait for a free, starting or returning instance.
-     */
-    queue_ms?: number;
-    /**
-     * Call instances on the caller's own node first, while one of them is healthy.
-     */
-    prefer_local?: boolean;
-    /**
-     * Protocol grpc only: send the caller's identity to the app in x-photoncloud-peer, which makes each call more expensive. HTTP services always get it.
-     */
-    peer_id?: boolean;
-  };
+  traffic?: Traffic;
   /**
    * Whether instances run permanently, or only for requested runs of a job.
    */

@@ -10,6 +10,7 @@ export interface RecordByKind {
   service: t.Service;
   grant: t.Grant;
   'service-status': t.ServiceStatus;
+  'call-target': t.CallTarget;
   instance: t.ServiceInstance;
   'node-report': t.NodeReport;
   'instance-report': t.InstanceReport;
@@ -68,6 +69,7 @@ export const kinds = {
     aliases: ['servicestatus', 'status'],
     operator: false,
   },
+  'call-target': { title: 'CallTarget', schema: 'call-target', path: 'targets/{service}', aliases: ['targets'], operator: false },
   instance: {
     title: 'ServiceInstance',
     schema: 'service-instance',

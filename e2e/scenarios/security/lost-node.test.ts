@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { after, before, test } from 'node:test';
 import type { Store } from '#platform/ports.ts';
-import type { Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { Node, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { type ApiAnswer, callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
@@ -270,11 +270,14 @@ test('without a certificate, the secured store and a service with mTLS answer no
 
 // ---------------------------------------------------------------- what the attacker can do
 
-test('a compromised node reads its own assignments, and every service with its environment', async () => {
+test('a compromised node reads its own assignments, and the environment of no other service', async () => {
   const { kvs } = await asNode.list(key(cluster, 'assignments/node-2/'));
   assert.ok(kvs.some(({ key: found }) => found.endsWith(own.instance_id)));
-  const { kv } = await asSidecar.get(key(cluster, 'services/db'));
-  assert.deepEqual((JSON.parse(kv?.value ?? '{}') as Service).run?.env, { MODE: 'fast' });
+  const all = (await asOperator.list(key(cluster, ''))).kvs;
+  const withEnvironment = all.filter(({ value }) => value.includes('"fast"')).map((kv) => kv.key);
+  assert.ok(withEnvironment.includes(key(cluster, 'services/db')));
+  for (const store of [asNode, asSidecar]) for (const found of withEnvironment) await denied(store.get(found));
+  assert.ok((await asSidecar.get(key(cluster, 'targets/db'))).kv);
 });
 
 test('a compromised node calls others as any service that is placed there', async () => {

@@ -340,6 +340,10 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'SINCE', cell: (r, view) => ageOf(r.since, view.nowMs) },
     { name: 'REPORTED', cell: (r, view) => ageOf(r.updated_at, view.nowMs) },
   ],
+  'call-target': [
+    { name: 'SERVICE', cell: (r) => r.service },
+    { name: 'PROTOCOL', cell: (r) => r.spec?.protocol ?? '' },
+  ],
   'service-address': [
     { name: 'ADDRESS', cell: (r) => r.address },
     { name: 'SERVICE', cell: (r) => calledName(r) },

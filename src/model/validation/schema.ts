@@ -5,6 +5,7 @@ import assignment from '#schemas/assignment.json' with { type: 'json' };
 import auditHead from '#schemas/audit-head.json' with { type: 'json' };
 import auditRecord from '#schemas/audit-record.json' with { type: 'json' };
 import ca from '#schemas/ca.json' with { type: 'json' };
+import callTarget from '#schemas/call-target.json' with { type: 'json' };
 import certificateBinding from '#schemas/certificate-binding.json' with { type: 'json' };
 import clientCertificate from '#schemas/client-certificate.json' with { type: 'json' };
 import clusterMeta from '#schemas/cluster-meta.json' with { type: 'json' };
@@ -89,6 +90,7 @@ const files: Record<SchemaFile, unknown> = {
   secret,
   'secret-value': secretValue,
   'seen-calls': seenCalls,
+  'call-target': callTarget,
   'service-address': serviceAddress,
   'service-instance': serviceInstance,
   'service-revision': serviceRevision,

@@ -3,6 +3,7 @@
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the store only if a
 // document needs the check.
 import type { Change } from './change.ts';
+import { targetSpecOf } from '#model/call-target.ts';
 import {
   calledProtocolOf,
   dataVolumes,
@@ -78,13 +79,13 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
     if (meta && environment !== meta.environment)
       change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
     else if (meta) {
-      const { environment: own } = meta;
+      const [own, called] = [meta.environment, known?.get(target)];
       remarkAnonymous(change, {
         environment: own,
         policies: all,
         meshAccess: meshAccessOf(meta),
         target,
-        targetService: known?.get(target),
+        targetService: called && targetSpecOf(called),
       });
     }
   }
@@ -136,7 +137,7 @@ function remarkRefused(
   const { name, upstreams = [] } = serviceOf(change);
   for (const { service: target } of upstreams) {
     const targetService = known?.get(target);
-    const { allowed, rule } = accessOf({ ...query, target, targetService }, name);
+    const { allowed, rule } = accessOf({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
     if (allowed || targetService?.mesh_mode === 'none') continue;
     change.notes.push(
       `$.upstreams: ${target} refuses calls of ${name}, by ${describeAccess(rule)}; to allow them, apply an MTLSPolicy with access: allow`,

@@ -1,4 +1,5 @@
 // Explains how the policies treat a call between two services.
+import { targetSpecOf } from '#model/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/generated.ts';
@@ -59,7 +60,7 @@ export async function explainPolicy(
   const isService = ![anyService, peopleCaller, reservedService].includes(source);
   const calling = isService ? await readOne(context, 'service', [source]) : undefined;
   if (isService && !calling) warnings.push(await unknownService(context, source));
-  const targetService: PolicyTarget = found && (found.ok ? (found.entry.record as Service) : 'unknown');
+  const targetService: PolicyTarget = found && (found.ok ? targetSpecOf(found.entry.record as Service) : 'unknown');
   const { environment } = meta;
   const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
   const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };

@@ -93,7 +93,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
           rights: [
             read(keyOf(clusterId, 'cluster')),
             read(keyOf(clusterId, 'history')),
-            read(prefixOf(clusterId, 'service')),
+            read(prefixOf(clusterId, 'call-target')),
             read(prefixOf(clusterId, 'instance')),
             read(prefixOf(clusterId, 'policy')),
             read(prefixOf(clusterId, 'service-address')),

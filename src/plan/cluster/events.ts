@@ -21,6 +21,7 @@ interface Done {
 type Row = { none: string } | ((done: Done) => EventNote[]);
 
 const rows: Record<ClusterActionKind, Row> = {
+  target_write: { none: 'bookkeeping: the change of its service has an event' },
   report_copy: { none: 'the agent writes the events of its reports' },
   node_move: moveEvents,
   report_delete: { none: 'bookkeeping: the deletion of its subject has an event' },
@@ -84,6 +85,7 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
   ingress: 'node',
   service: 'service',
   'service-status': 'service',
+  'call-target': 'service',
   revision: 'service',
   'service-certificate': 'service',
   'issued-certificate': 'service',

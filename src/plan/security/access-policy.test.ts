@@ -18,7 +18,7 @@ function queryOf(meshAccess: Access, ...rules: string[]): AccessQuery {
 
 describe('accessOf', () => {
   const anonymous = undefined;
-  const published = { targetService: { routes: [{ host: 'back.example' }] } };
+  const published = { targetService: { has_routes: true } };
   const rows: [string, AccessQuery, string | undefined, boolean, string][] = [
     ['without a policy, the cluster decides', queryOf('allow'), 'front', true, 'mesh_access allow of the cluster'],
     ['the same with deny', queryOf('deny'), 'front', false, 'mesh_access deny of the cluster'],

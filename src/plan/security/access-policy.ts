@@ -2,7 +2,8 @@
 // Guarantees: the most specific policy with `access` decides, in the same order as for the mode, then the cluster's `mesh_access`. Routes of a
 // service admit Caddy unless a policy denies it. A caller without an identity could be any service, so it is allowed only if every service is.
 // People are allowed unless a policy denies it: their role could also change the policies.
-import type { ClusterMeta, MTLSPolicy, Service } from '#model/generated.ts';
+import type { TargetSpec } from '#model/call-target.ts';
+import type { ClusterMeta, MTLSPolicy } from '#model/generated.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import {
   anyService,
@@ -21,7 +22,7 @@ export interface AccessQuery extends PolicyScope {
   /** The cluster's default. */
   meshAccess: Access;
   /** The target's record, if it is known. */
-  targetService?: Pick<Service, 'routes'> | 'unknown' | undefined;
+  targetService?: Pick<TargetSpec, 'has_routes'> | 'unknown' | undefined;
 }
 
 /** The rule that decided. */
@@ -76,5 +77,5 @@ function hasAccess(policy: MTLSPolicy): policy is AccessPolicy {
 }
 
 function isPublished({ targetService }: AccessQuery): boolean {
-  return typeof targetService === 'object' && (targetService.routes ?? []).length > 0;
+  return typeof targetService === 'object' && targetService.has_routes === true;
 }

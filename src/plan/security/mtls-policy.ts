@@ -1,7 +1,8 @@
 // Resolves mTLS policies, for callers, callees and photoncloud-ctl.
 // Guarantees: the result does not depend on the order of the policies; a target accepts every transport that a caller's sidecar chooses,
 // if both read the same records and neither overrides its mode. Callers pass an unreadable Service as 'unknown', never as undefined.
-import type { Environment, MTLSPolicy, Service } from '#model/generated.ts';
+import type { TargetSpec } from '#model/call-target.ts';
+import type { Environment, MTLSPolicy } from '#model/generated.ts';
 import { accessOf, type AccessQuery } from './access-policy.ts';
 import { anyService, type DecidingPolicy, decidingPolicy, describePolicy, mostSpecific, namedSources } from './policy-order.ts';
 
@@ -22,7 +23,7 @@ export interface ModeSettings {
 }
 
 /** The target's record: undefined if there is none, 'unknown' if it can't be read. */
-export type PolicyTarget = Pick<Service, 'mtls_required' | 'mesh_mode' | 'routes'> | 'unknown' | undefined;
+export type PolicyTarget = Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes'> | 'unknown' | undefined;
 
 /** The input of `resolvePolicy`. */
 export interface PolicyQuery extends AccessQuery {

@@ -15,6 +15,7 @@ const mostLeaders = 64;
 const decisive: ReadonlySet<Kind | undefined> = new Set<Kind>([
   'cluster',
   'service',
+  'call-target',
   'grant',
   'assignment',
   'ingress',

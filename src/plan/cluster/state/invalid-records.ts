@@ -7,6 +7,7 @@ export interface InvalidIndex {
   nodes: ReadonlyMap<string, InvalidRecord>;
   liveness: ReadonlySet<string>;
   services: ReadonlyMap<string, InvalidRecord>;
+  targets: ReadonlyMap<string, InvalidRecord>;
   ingress: ReadonlySet<string>;
   /** Broken instances, assignments, statuses, revisions, runs and volumes by service, in key order. */
   partsOf: ReadonlyMap<string, InvalidRecord[]>;
@@ -17,6 +18,7 @@ export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): Inval
   const nodes = new Map<string, InvalidRecord>();
   const liveness = new Set<string>();
   const services = new Map<string, InvalidRecord>();
+  const targets = new Map<string, InvalidRecord>();
   const ingress = new Set<string>();
   const partsOf = new Map<string, InvalidRecord[]>();
   let meta: InvalidRecord | undefined;
@@ -28,10 +30,11 @@ export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): Inval
     else if (broken.kind === 'node') nodes.set(node, broken);
     else if (broken.kind === 'liveness') liveness.add(node);
     else if (broken.kind === 'service') services.set(broken.ids['name'] ?? '', broken);
+    else if (broken.kind === 'call-target') targets.set(broken.ids['service'] ?? '', broken);
     else if (broken.kind === 'ingress') ingress.add(node);
     else if (parts.has(broken.kind)) append(partsOf, broken.ids['service'] ?? '', broken);
   }
-  return { meta, nodes, liveness, services, ingress, partsOf };
+  return { meta, nodes, liveness, services, targets, ingress, partsOf };
 }
 
 const parts: ReadonlySet<string> = new Set(['instance', 'assignment', 'service-status', 'revision', 'job-run', 'volume']);

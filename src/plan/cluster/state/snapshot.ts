@@ -18,6 +18,8 @@ export interface ClusterTables {
   readonly services: Map<string, Entry<t.Service>>;
   readonly grants: Map<string, Entry<t.Grant>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
+  /** What sidecars read of services. */
+  readonly targets: Map<string, Entry<t.CallTarget>>;
   /** service → instance id. */
   readonly instances: Map<string, Map<string, Entry<t.ServiceInstance>>>;
   /** service → key: after a manual mistake, an instance id may exist on two nodes. */
@@ -153,6 +155,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     services: new Map(),
     grants: new Map(),
     statuses: new Map(),
+    targets: new Map(),
     instances: new Map(),
     assignments: new Map(),
     ingress: new Map(),
@@ -221,6 +224,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       return;
     case 'service-status':
       tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
+      return;
+    case 'call-target':
+      tables.targets.set(parsed.entry.record.service, parsed.entry);
       return;
     case 'instance':
       notePorts(tables, parsed.entry.record);
@@ -316,6 +322,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
   else if (kind === 'grant') tables.grants.delete(service);
   else if (kind === 'service-status') tables.statuses.delete(service);
+  else if (kind === 'call-target') tables.targets.delete(service);
   else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
   else if (kind === 'assignment') unnest(tables.assignments, service, key);
   else if (kind === 'ingress') tables.ingress.delete(node);

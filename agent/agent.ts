@@ -9,6 +9,7 @@ import { planAgainInMs, planNode } from '#plan/node/node.ts';
 import { isShutDown } from '#plan/node/shutdown.ts';
 import type { NodePlan } from '#plan/node/snapshot.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
+import { TlsReports } from './caddy/tls-reports.ts';
 import { type AgentConfig, pathsOf } from './config.ts';
 import type { AgentInterfaces } from './interfaces.ts';
 import { type AgentMetrics, createAgentMetrics } from './metrics.ts';
@@ -182,6 +183,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     localCalls,
     signer && new RefusalReports({ ...common, signer, sidecars }),
     new CallReports({ ...common, sidecars, localCalls: () => localCalls.seenCalls() }),
+    interfaces.hosts && new TlsReports({ ...common, hosts: interfaces.hosts }),
     new MachineWatch(interfaces, mark),
   ];
   return parts.filter((part) => part !== undefined);

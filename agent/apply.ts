@@ -186,7 +186,10 @@ function otherHandlers({
       await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
     },
     stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
-    put_routes: ({ path, value }) => caddyOf(interfaces).put(path, value),
+    put_routes: async ({ acmeRoots, path, value }) => {
+      if (acmeRoots !== undefined) await interfaces.files.write(paths.acmeRoots, acmeRoots, 0o644);
+      await caddyOf(interfaces).put(path, value);
+    },
     remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
   };
 }

@@ -134,17 +134,7 @@ export const schema: ConfigSchema = {
         type: 'array',
         minItems: 1,
         items: { type: 'string', pattern: ':[0-9]{1,5}$', description: 'HOST:PORT or :PORT' },
-        default: [':80'],
-      },
-      acme: {
-        type: 'object',
-        additionalProperties: false,
-        minProperties: 1,
-        properties: {
-          directory: { type: 'string', pattern: '^https://[^/]+/', description: 'the URL of an ACME directory, https://HOST/PATH' },
-          email: { type: 'string', pattern: '^[^@ ]+@[^@ ]+$', description: 'an e-mail address' },
-          ca_file: path,
-        },
+        default: [':80', ':443'],
       },
     }),
     health: healthSection('127.0.0.1:9101'),

@@ -70,17 +70,6 @@ test('a mesh without a controller that signs certificates is refused', async () 
   assert.equal((await read('[mesh]\nenabled = false\n')).controller, undefined);
 });
 
-test('caddy.acme configures a managed Caddy, and is refused for an external one', async () => {
-  const acme = { directory: 'https://ca.internal/dir', ca_file: '/ca.pem' };
-  const text = (mode: string): string =>
-    `${section('"https://one:7443"')}[caddy]\nmode = "${mode}"\n[caddy.acme]\ndirectory = "${acme.directory}"\nca_file = "${acme.ca_file}"\n`;
-  assert.deepEqual({ ...(await read(text('managed'))).caddy.acme }, acme);
-  await assert.rejects(read(text('external')), (error: PhotonError) => {
-    assert.equal(error.exitCode, 2);
-    return /\$\.caddy\.acme: not allowed if caddy\.mode is external/.test(error.explain());
-  });
-});
-
 test('an external Caddy needs its user', async () => {
   const text = `${section('"https://one:7443"')}[caddy]\nmode = "external"\n`;
   assert.equal((await read(`${text}user = "caddy"\n`)).caddy.user, 'caddy');

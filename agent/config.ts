@@ -5,7 +5,6 @@ import { PhotonError } from '#model/errors.ts';
 import type { DriverName, NodePolicy } from '#model/generated.ts';
 import type { ImageSettings } from '#plan/node/images/unused-images.ts';
 import type { UidRange } from '#plan/node/process-users.ts';
-import type { AcmeSettings } from '#plan/node/snapshot.ts';
 import { validate } from './config-validator.ts';
 
 export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/node-files.ts';
@@ -40,7 +39,7 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
     packet_filter: boolean;
     hosts_file: boolean;
   };
-  caddy: { mode: 'managed' | 'external' | 'off'; command: string[]; user: string; admin: string; listen: string[]; acme?: AcmeSettings };
+  caddy: { mode: 'managed' | 'external' | 'off'; command: string[]; user: string; admin: string; listen: string[] };
   health: HealthSection;
   log: LogSection;
 }
@@ -61,13 +60,6 @@ function checked(value: unknown, file: string): AgentConfig {
     throw new PhotonError('invalid_config', '$.controller: missing, but mesh.enabled is true', {
       where: file,
       expected: 'api = ["https://HOST:PORT"] of the controllers, which sign the certificates',
-    });
-  }
-  if (config.caddy.acme && config.caddy.mode !== 'managed') {
-    throw new PhotonError('invalid_config', `$.caddy.acme: not allowed if caddy.mode is ${config.caddy.mode}`, {
-      where: file,
-      expected: 'caddy.mode = "managed"',
-      next: 'Remove $.caddy.acme; an external Caddy has its own ACME settings',
     });
   }
   if (config.caddy.mode === 'external' && config.caddy.user === managedCaddyUser) {

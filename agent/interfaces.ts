@@ -19,6 +19,7 @@ import type { Engines } from './drivers/engines.ts';
 import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { PushedImages } from './images/pushed-images.ts';
+import type { HostChecks } from './caddy/host-checks.ts';
 import type { Part } from './part.ts';
 
 /** Facts about the machine. */
@@ -76,6 +77,8 @@ export interface AgentInterfaces {
   signer?: Signer;
   /** Absent if caddy.mode is off. */
   caddy?: CaddyAdmin;
+  /** Absent if caddy.mode is off. */
+  hosts?: HostChecks;
   /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
   findCaddyUid?: () => Promise<number | undefined>;
   /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */

@@ -41,6 +41,7 @@ import { createPacketFilter } from './packet-filter/nft.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { createProber } from './health/probe.ts';
 import { findCaddyUid, prepareCaddyUser } from './caddy/user.ts';
+import { hostChecks } from './caddy/host-checks.ts';
 import { handOnWaiting } from './caddy/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { createProcessStarter } from './processes/supervisor.ts';
@@ -120,6 +121,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     ...(asking && { signer: createSigner(asking), controllers }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
     ...(caddy.mode !== 'off' && { caddy: createCaddyAdmin(caddyAdminAddress(config, paths)), findCaddyUid: () => findCaddyUid(config) }),
+    ...(caddy.mode !== 'off' && { hosts: hostChecks }),
     ...(config.mesh.enabled &&
       config.mesh.packet_filter && { packetFilter: createPacketFilter(tableOf(cluster.cluster_id, node.node_id)) }),
     sidecar: createSidecarAdmin,

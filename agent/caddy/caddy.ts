@@ -4,6 +4,7 @@
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
+import type { CaddySnapshot } from '#plan/node/snapshot.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config.ts';
 import type { UserIds } from '#agent/processes/users.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';
@@ -83,11 +84,9 @@ function storageOf(paths: AgentPaths): string {
   return `${paths.caddy}/data`;
 }
 
-/** Hosts that a managed Caddy has a certificate for. */
-export async function certifiedHosts(paths: AgentPaths, files: Files): Promise<ReadonlySet<string>> {
-  const directory = `${storageOf(paths)}/caddy/certificates`;
-  const hosts = await Promise.all((await files.list(directory)).map((issuer) => files.list(`${directory}/${issuer}`)));
-  return new Set(hosts.flat());
+/** The files that the configuration of a managed Caddy names. */
+export function caddyFiles(paths: AgentPaths): NonNullable<CaddySnapshot['files']> {
+  return { certificates: `${storageOf(paths)}/caddy/certificates`, acmeRoots: paths.acmeRoots };
 }
 
 /** Address of the configured Caddy's admin API. */

@@ -72,9 +72,6 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
       : section('mesh', '# Found on this machine.', { command: found.meshAgent }),
     found.caddy === undefined
       ? section('caddy', '# caddy was not found in the PATH. Only nodes that serve routes need it.', { mode: 'off' })
-      : section('caddy', '# Found in the PATH. To serve routes over HTTPS, add: listen = [":80", ":443"]', {
-          mode: 'managed',
-          command: [found.caddy],
-        }),
+      : section('caddy', '# Found in the PATH.', { mode: 'managed', command: [found.caddy] }),
   ].join('\n');
 }

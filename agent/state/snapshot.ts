@@ -7,7 +7,7 @@ import { failureOf } from '#model/reasons/of-error.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/shared/backoff.ts';
 import { sameJson } from '#model/json.ts';
-import { appliedRevision, securedHosts } from '#plan/node/caddy.ts';
+import { appliedRevision } from '#plan/node/caddy.ts';
 import { newPortsOf } from '#plan/node/new-ports.ts';
 import { needsMesh, portOf } from '#plan/node/service-addresses.ts';
 import { mayHaveNames, namesOf, tableOf } from '#plan/node/packet-filter/packet-filter.ts';
@@ -33,7 +33,7 @@ import {
 import { unrecordedView } from '#plan/node/certificates/replacement.ts';
 import { supersededView } from '#plan/node/certificates/trust-bundle.ts';
 import type { ApplyContext } from '#agent/apply.ts';
-import { caddyProcess, certifiedHosts } from '#agent/caddy/caddy.ts';
+import { caddyFiles, caddyProcess } from '#agent/caddy/caddy.ts';
 import type { ListeningPorts } from '#agent/health/listening-ports.ts';
 import type { StoreReading } from './desired.ts';
 import type { CertificateCheck } from '#agent/identity/node-certificate.ts';
@@ -138,7 +138,7 @@ export class SnapshotMaker {
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
       mesh,
-      caddy: this.#caddy(reading, machine, mesh, await this.#certified(reading)),
+      caddy: this.#caddy(reading, machine, mesh),
       busy,
       waits,
     };
@@ -285,16 +285,8 @@ export class SnapshotMaker {
     };
   }
 
-  /** Undefined if no certificate is needed, or if the existing ones are unknown. */
-  async #certified({ desired }: StoreReading): Promise<ReadonlySet<string> | undefined> {
-    const { config, paths, interfaces } = this.#context;
-    if (config.caddy.mode !== 'managed' || !desired.table || securedHosts(desired.table, config.caddy).secured.length === 0)
-      return undefined;
-    return certifiedHosts(paths, interfaces.files).catch(() => undefined);
-  }
-
-  #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot, certified: ReadonlySet<string> | undefined): CaddySnapshot {
-    const { interfaces, config } = this.#context;
+  #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot): CaddySnapshot {
+    const { interfaces, config, paths } = this.#context;
     const process: Observed<ProcessView> = machine.processes.known
       ? { known: true, value: this.#namedProcess(machine.processes.value, caddyProcess) }
       : machine.processes;
@@ -305,8 +297,7 @@ export class SnapshotMaker {
       ...pendingSince,
       mode: config.caddy.mode,
       listen: config.caddy.listen,
-      ...(config.caddy.acme && { acme: config.caddy.acme }),
-      ...(certified && { certified }),
+      ...(config.caddy.mode === 'managed' && { files: caddyFiles(paths) }),
       table: reading.desired.table,
       tableUnknown: reading.desired.tableUnknown ?? false,
       running: machine.caddy,

@@ -33,6 +33,8 @@ export interface ClusterOptions {
   /** `lease_s` is also the lease of the leading controller; default `longLeaseS`. */
   timings?: Partial<Timings>;
   caddy?: boolean;
+  /** Caddy listens on the ports 80 and 443 of its node, which needs root; default: on one free port. */
+  https?: boolean;
   /** Endpoints of a store that the caller starts and stops; default: the cluster starts its own. */
   endpoints?: readonly string[];
   /** Starts the store at `endpoints`, all https, with the certificates that `init` has written below this directory. */
@@ -322,7 +324,8 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
   mkdirSync(dataDir, { mode: 0o755 });
   // All ports of a network namespace are free, and this process can't reach its loopback.
   const health = `${enter.length > 0 ? ip : '127.0.0.1'}:${await freePort()}`;
-  const ingressPort = await (enter.length > 0 ? freePort() : freePort(ip));
+  const ingressPort = options.https ? 80 : await (enter.length > 0 ? freePort() : freePort(ip));
+  const listen = [`${ip}:${ingressPort}`, ...(options.https ? [`${ip}:443`] : [])];
   const config = join(scratch.dir, `${nodeId}.toml`);
   writeFileSync(
     config,
@@ -334,7 +337,7 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       docker: docker ? { enabled: true, socket: docker.agentSocketPath, network_pool: '10.212.0.0/16' } : { enabled: false },
       process: { enabled: true, user: processUser },
       mesh: { enabled: true, command: commandOf('mesh-agent'), default_mode: 'auto' },
-      caddy: options.caddy === false ? { mode: 'off' } : { mode: 'managed', listen: [`${ip}:${ingressPort}`] },
+      caddy: options.caddy === false ? { mode: 'off' } : { mode: 'managed', listen },
       health: { listen: health },
       policy: { ...options.policy },
       log: { level: 'debug', format: 'json' },

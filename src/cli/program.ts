@@ -50,6 +50,7 @@ import { addRunCommand } from './commands/run.ts';
 import { addScaleCommand } from './commands/scale.ts';
 import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
+import { addTlsCommands } from './commands/tls.ts';
 import { addTopCommand } from './commands/top/index.ts';
 import { addUpgradeCommand } from './commands/upgrade/command.ts';
 import { addVolumeCommands } from './commands/volume.ts';
@@ -246,6 +247,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addRunCommand(program, action, host);
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
+  addTlsCommands(program, action);
   addInitCommand(program, action, host.env);
   addUpgradeCommand(program, action, host.env);
   addStatusCommand(program, action);

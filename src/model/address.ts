@@ -127,3 +127,8 @@ export function parseCalledName(name: string): CalledPort {
   if (at < 0) return { service: name };
   return { service: name.slice(0, at), port: Number.parseInt(name.slice(at + 1)), ...(name.endsWith('/udp') && { udp: true }) };
 }
+
+/** Whether clients read the host of a route as an IPv4 address. */
+export function isNumericHost(host: string): boolean {
+  return /(^|\.)[0-9]+$/.test(host);
+}

@@ -188,6 +188,7 @@ export interface Records {
   ServiceStatus?: ServiceStatus;
   Service?: Service;
   StoreHistory?: StoreHistory;
+  TlsReport?: TlsReport;
   Volume?: Volume;
   WaitingMachine?: WaitingMachine;
 }
@@ -1339,6 +1340,7 @@ export interface ClusterMeta {
    * Whether a service may call another one if no policy with `access` applies. `init` sets `deny` if the store has TLS.
    */
   mesh_access?: 'allow' | 'deny';
+  acme?: Acme;
   /**
    * Timings of the cluster.
    */
@@ -1364,6 +1366,26 @@ export interface ClusterMeta {
      */
     events_ttl_s?: number;
   };
+}
+/**
+ * The ACME server for routes with `tls: acme`. Each ingress node has an account of its own there.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "acme".
+ */
+export interface Acme {
+  /**
+   * URL of its directory. Default: Let's Encrypt.
+   */
+  directory?: string;
+  /**
+   * Contact address of the accounts.
+   */
+  email?: string;
+  /**
+   * The roots that verify the server's own certificate. Default: those of the machine.
+   */
+  roots_pem?: string;
 }
 /**
  * A live controller: key `controllers/{controller_id}`, bound to its lease.
@@ -1603,6 +1625,32 @@ export interface IngressTable {
    * Items: host:port or :port.
    */
   listen: string[];
+  /**
+   * Absent if no host has HTTPS.
+   */
+  https?: {
+    /**
+     * The hosts with HTTPS.
+     *
+     * @maxItems 100000
+     *
+     * Items: One host.
+     */
+    hosts: {
+      host: Hostname;
+      /**
+       * Where its certificate comes from.
+       */
+      tls: 'acme';
+    }[];
+    /**
+     * The other ingress nodes, which get the ACME challenges that this node does not know.
+     *
+     * @maxItems 10000
+     */
+    peers: Ip[];
+    acme?: Acme;
+  };
   /**
    * Routes, the most specific first.
    *
@@ -3069,6 +3117,10 @@ export interface Service {
      * A TCP port.
      */
     port?: number;
+    /**
+     * Where the certificate of the host comes from. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
+     */
+    tls?: 'acme' | 'off';
   }[];
   /**
    * Services called through fixed local ports.
@@ -3207,6 +3259,43 @@ export interface StoreHistory {
      * How often it wrote this record.
      */
     changes: number;
+  }[];
+}
+/**
+ * The certificates that the Caddy of an ingress node presents: key `reports/{node_id}/tls`, written by the agent after each change. `tls list`, `status` and `why` read it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "TlsReport".
+ */
+export interface TlsReport {
+  node_id: NodeId;
+  /**
+   * Caddy does not listen on port 443.
+   */
+  is_http_only?: boolean;
+  /**
+   * The hosts with HTTPS; those with a problem first if there are more.
+   *
+   * @maxItems 2000
+   *
+   * Items: One host.
+   */
+  hosts: {
+    host: Hostname;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    expires_at?: string;
+    /**
+     * Why the last attempt to get a certificate failed.
+     */
+    problem?: string;
+    /**
+     * For a failed order: what the name resolves to on the node; absent if that is unknown, or the machine itself.
+     *
+     * @maxItems 8
+     */
+    addresses?: Ip[];
   }[];
 }
 /**

@@ -52,7 +52,11 @@ export const installPorts = {
   agentHealth: 9101,
   agent: 9102,
   routes: 80,
+  secureRoutes: 443,
 } as const;
+
+/** The default of `caddy.listen`. */
+export const routePorts: readonly number[] = [installPorts.routes, installPorts.secureRoutes];
 
 /** By the answer of `uname -m`. */
 export const architectures = { x86_64: 'amd64', aarch64: 'arm64' } as const;

@@ -18,6 +18,7 @@ export interface RecordByKind {
   ingress: t.IngressTable;
   policy: t.MTLSPolicy;
   calls: t.SeenCalls;
+  'tls-report': t.TlsReport;
   'service-certificate': t.CertificateBinding;
   'node-certificate': t.CertificateBinding;
   'issued-certificate': t.IssuedCertificate;
@@ -107,6 +108,7 @@ export const kinds = {
     operator: true,
   },
   calls: { title: 'SeenCalls', schema: 'seen-calls', path: 'reports/{node_id}/calls', aliases: ['seencalls'], operator: false },
+  'tls-report': { title: 'TlsReport', schema: 'tls-report', path: 'reports/{node_id}/tls', aliases: ['tlsreport'], operator: false },
   'service-certificate': {
     title: 'CertificateBinding',
     schema: 'certificate-binding',

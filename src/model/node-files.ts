@@ -38,6 +38,8 @@ export function pathsOf(dataDir: string) {
     /** Output of instances that are gone. */
     logs: `${dataDir}/logs`,
     caddy: `${dataDir}/caddy`,
+    /** Outside of Caddy's directory, in which its user could place a link. */
+    acmeRoots: `${dataDir}/acme-roots.pem`,
     caddySocket: `${dataDir}/caddy/admin.sock`,
   };
 }

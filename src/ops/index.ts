@@ -49,6 +49,7 @@ export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
+export { listHostCertificates } from './tls.ts';
 
 // Recovery
 export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';

@@ -6,6 +6,7 @@ import { planCluster } from '#plan/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { isKnown } from '#plan/doctor/finding.ts';
 import { deniedCalls } from '#plan/why/denied-calls.ts';
+import { hostCertificates } from '#plan/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/why/parts.ts';
 import { explain } from '#plan/why/why.ts';
 import type { OpContext } from './context.ts';
@@ -26,7 +27,8 @@ export async function explainSubject(context: OpContext, input: { subject: strin
   const storeFull = isKnown(access) && access.value.isFull;
   const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
-  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied }, subject);
+  const certificates = hostCertificates(all, snapshot.nowMs);
+  const explanation = explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates }, subject);
   if (explanation) return explanation;
   await checkExists(context);
   throw missing(snapshot.tables, subject);

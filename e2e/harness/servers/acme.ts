@@ -4,21 +4,24 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
-import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 
 export interface AcmeServer {
   /** URL of its directory. */
   directory: string;
   /** CA of the server's own certificate. */
-  caFile: string;
+  ownRoot: string;
   /** Root of the certificates that it issues. */
   root: string;
-  /** Host names of all certificate orders. */
+  /** `ADDRESS:PORT` of its DNS server, and the URL of that server's API. */
+  dns: { address: string; api: string };
+  program: Program;
+  /** The host name of each challenge that it has validated, or tried to. */
   ordered(): string[];
 }
 
-/** The server validates names on ports 80 and 443 of `address`. */
-export async function startAcme(scratch: Scratch, address: string): Promise<AcmeServer> {
+/** The server validates names on port 80 of `address`, again for each order. */
+export async function startAcme(scratch: Scratch, address: string, lifetimeS = 90 * 86_400): Promise<AcmeServer> {
   const openssl = new OpensslWorkshop();
   scratch.onClose(() => openssl.close());
   const own = openssl.certificate(undefined, { extensions: ['subjectAltName = IP:127.0.0.1'] });
@@ -31,6 +34,7 @@ export async function startAcme(scratch: Scratch, address: string): Promise<Acme
     privateKey: own.keyFile,
     httpPort: 80,
     tlsPort: 443,
+    certificateValidityPeriod: lifetimeS,
   };
   writeFileSync(config, JSON.stringify({ pebble }));
   const start = (command: string, args: string[]) =>
@@ -38,7 +42,7 @@ export async function startAcme(scratch: Scratch, address: string): Promise<Acme
       name: command,
       command,
       args,
-      env: { PEBBLE_VA_NOSLEEP: '1' },
+      env: { PEBBLE_VA_NOSLEEP: '1', PEBBLE_AUTHZREUSE: '0', PEBBLE_WFE_NONCEREJECT: '0' },
       logFile: join(scratch.dir, `${command}.log`),
     });
   const names = {
@@ -60,14 +64,13 @@ export async function startAcme(scratch: Scratch, address: string): Promise<Acme
     if (!server.running()) throw new Error(`pebble ended: ${server.log().slice(-2_000)}`);
     return fetchText(`https://127.0.0.1:${management}/roots/0`, own.certPem).catch(() => undefined);
   });
-  // Caddy runs as a user of its own, which can't read the files of OpenSSL.
-  const caFile = join(scratch.dir, 'acme-ca.pem');
-  writeFileSync(caFile, own.certPem, { mode: 0o644 });
   return {
     directory: `https://127.0.0.1:${api}/dir`,
-    caFile,
+    ownRoot: own.certPem,
     root,
-    ordered: () => [...new Set([...server.log().matchAll(/Identifier\{Type:"dns", Value:"([^"]+)"\}/g)].map(([, name = '']) => name))],
+    dns: { address: names.dns01, api: `http://${names.management}` },
+    program: server,
+    ordered: () => [...server.log().matchAll(/Identifier\{Type:"dns", Value:"([^"]+)"\}/g)].map(([, name = '']) => name),
   };
 }
 

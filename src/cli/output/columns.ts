@@ -344,6 +344,10 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'SERVICE', cell: (r) => r.service },
     { name: 'PROTOCOL', cell: (r) => r.spec?.protocol ?? '' },
   ],
+  'tls-report': [
+    { name: 'NODE', cell: (r) => r.node_id },
+    { name: 'HOSTS', cell: (r) => r.hosts.map(({ host }) => host).join(',') },
+  ],
   'service-address': [
     { name: 'ADDRESS', cell: (r) => r.address },
     { name: 'SERVICE', cell: (r) => calledName(r) },

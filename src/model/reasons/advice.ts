@@ -141,6 +141,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
   routes_pending: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   route_conflict: ({ edit }) => `remove the route from one of the services: ${edit}`,
+  tls_conflict: ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,
   ingress_behind: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   rollout_deadline: 'nothing: the rollout continues by itself',
   rollout_paused: ({ service }) => `photoncloud-ctl rollout resume ${service}`,
@@ -199,8 +200,11 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   caddy_off: "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   caddy_unreachable: "check that Caddy runs on the node, and its admin address in the agent's configuration",
   caddy_refused: "read Caddy's log on the node",
-  https_pending: (about) =>
-    `wait a minute; then check that each name resolves to this node alone and that the CA reaches it at port 80 or 443; Caddy's log shows the cause: ${nodeLogs(about)}`,
+  https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
+  https_failed:
+    'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',
+  https_expired: (about) => `renew it: ${nodeLogs(about)} shows why the node has no newer one`,
+  host_elsewhere: 'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
   sidecar_down: (about) => `read the sidecar's log: ${nodeLogs(about)}`,
   isolation_off: 'install nftables, and restart photoncloud-agent as root, without mesh.packet_filter = false in its configuration',
   names_off: `choose a network that no machine uses: set service_range with ${editMeta}`,

@@ -18,6 +18,10 @@ export const clusterReasons = {
     { host: 'text', path: 'text', service: 'text', holder: 'text' },
     ({ host, path, service, holder }) => `services ${holder} and ${service} both have a route for ${host}${path}, which leads to ${holder}`,
   ),
+  tls_conflict: row(
+    { host: 'text', holder: 'text', tls: 'text' },
+    ({ host, holder, tls }) => `the older service ${holder} decides about the certificate of ${host}, with tls ${tls}`,
+  ),
   addresses_used_up: row(
     { range: 'text' },
     ({ range }) => `all virtual addresses of ${range} are in use, so the name of this service does not resolve`,

@@ -85,8 +85,10 @@ export const nodeReasons = {
   sidecar_problem: row({ service: 'text', problem: 'text' }, ({ service, problem }) => `${service}: ${problem}`),
   // Its routes.
   caddy_off: row({}, () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent'),
-  https_pending: row({ hosts: 'texts' }, ({ hosts }) => {
-    const most = 20;
-    return `no certificate yet, HTTP only: ${hosts.slice(0, most).join(', ')}${hosts.length > most ? ', …' : ''}`;
-  }),
+  https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
+  https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),
+  https_expired: row({ host: 'text', expired_at: 'text' }, ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`),
+  host_elsewhere: row({ host: 'text', addresses: 'texts' }, ({ host, addresses }) =>
+    addresses.length === 0 ? `${host} does not resolve` : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,
+  ),
 } as const;

@@ -1,5 +1,5 @@
 // Rules that JSON Schema can't express, because they concern several fields of a record. They are checked after the schema.
-import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp } from '#model/address.ts';
+import { addressKindOf, calledName, isLoopback, isUnspecified, normalizedIp, isNumericHost } from '#model/address.ts';
 import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/drivers.ts';
 import { parseConstraint } from '#model/constraints.ts';
 import { calledProtocolOf, containerOptionsOf, extraPortsOf, hasEveryPort, healthOf, updateOf, slotSuffix } from '#model/defaults.ts';
@@ -58,6 +58,7 @@ function checkService(service: Service, refuse: Refuse): void {
   checkManagedOnly(service, refuse);
   checkHealth(service, refuse);
   checkRoutes(service, refuse);
+  checkTls(service, refuse);
   checkUpstreams(service, refuse);
   for (const [at, text] of (service.placement?.constraints ?? []).entries()) {
     if (parseConstraint(text)) continue;
@@ -385,6 +386,15 @@ function checkRoutes(service: Service, refuse: Refuse): void {
   }
   const claims = routes.map((route, at) => ({ path: `$.routes[${at}]`, claim: `${route.host}${route.path ?? '/'}` }));
   refuseDuplicates(claims, ({ claim }) => claim, refuse, 'has the same host and path');
+}
+
+function checkTls({ routes = [] }: Service, refuse: Refuse): void {
+  for (const [at, { host, tls }] of routes.entries()) {
+    const path = `$.routes[${at}].tls`;
+    if (routes.find((route) => route.host === host)?.tls !== tls) refuse(path, tls, 'tls', `must be the same in all routes of ${host}`);
+    else if (tls !== undefined && tls !== 'off' && isNumericHost(host)) refuse(path, tls, 'tls', `needs a host name; found ${host}`);
+    else if (tls === 'acme' && host.startsWith('*')) refuse(path, tls, 'tls', 'cannot be acme for a wildcard, which needs a DNS challenge');
+  }
 }
 
 function checkUpstreams(service: Service, refuse: Refuse): void {

@@ -33,6 +33,7 @@ import serviceRevision from '#schemas/service-revision.json' with { type: 'json'
 import serviceStatus from '#schemas/service-status.json' with { type: 'json' };
 import service from '#schemas/service.json' with { type: 'json' };
 import storeHistory from '#schemas/store-history.json' with { type: 'json' };
+import tlsReport from '#schemas/tls-report.json' with { type: 'json' };
 import volume from '#schemas/volume.json' with { type: 'json' };
 import waitingMachine from '#schemas/waiting-machine.json' with { type: 'json' };
 import { type Kind, kinds } from '#model/kinds.ts';
@@ -91,6 +92,7 @@ const files: Record<SchemaFile, unknown> = {
   'secret-value': secretValue,
   'seen-calls': seenCalls,
   'call-target': callTarget,
+  'tls-report': tlsReport,
   'service-address': serviceAddress,
   'service-instance': serviceInstance,
   'service-revision': serviceRevision,

@@ -23,6 +23,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     format: 'upgrade',
     service_range: 'kept',
     mesh_access: 'kept',
+    acme: 'kept',
     timings: 'kept',
   },
   node: {

@@ -12,6 +12,7 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from './state/actions.ts';
 import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
+import { httpsOf, settleHttps } from './https.ts';
 import { sameJson } from '#model/json.ts';
 import type { NodeView } from './nodes/node-health.ts';
 import type { ReportedCondition } from './status.ts';
@@ -48,16 +49,17 @@ export function planIngress(context: PlanContext): IngressPlan {
   const conflicts = new Map<string, ReportedCondition[]>();
   const claims = settleClaims(context, conflicts);
   const routed = new Set<string>();
-  const serving = new Set<string>();
+  const hosts = settleHttps(context, claims, conflicts);
+  const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
+  const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
-  for (const node of context.nodes.known) {
-    const record = node.entry?.record;
-    if (!record?.roles?.includes(ingressRole)) continue;
-    serving.add(node.id);
-    if (node.health !== 'alive') continue;
-    for (const called of publish(context, node, record, claims, unreported)) routed.add(parseCalledName(called).service);
+  for (const node of nodes) {
+    if (!node.entry || node.health !== 'alive') continue;
+    const https = httpsOf(context, node.id, hosts, serving);
+    for (const called of publish(context, node, node.entry.record, { claims, https }, unreported))
+      routed.add(parseCalledName(called).service);
   }
-  withdraw(context, serving);
+  withdraw(context, new Set(serving));
   return { conflicts, isRouted: (service) => routed.has(service) };
 }
 
@@ -172,7 +174,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  claims: readonly Claim[],
+  { claims, https }: { claims: readonly Claim[]; https: IngressTable['https'] },
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -202,12 +204,14 @@ function publish(
   });
   if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
   const writes: RecordWrite[] = [];
-  if (!table || !sameJson(table.record.routes, routes)) {
+  if (!table || !sameJson(table.record.routes, routes) || !sameJson(table.record.https, https)) {
+    const { https: _previous, ...kept } = table?.record ?? {};
     const next: IngressTable = {
-      ...table?.record,
+      ...kept,
       // The replacement of an unreadable table needs a higher revision than the agent has applied.
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
       listen: table?.record.listen ?? [],
+      ...(https && { https }),
       routes,
     };
     writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });

@@ -107,6 +107,12 @@ test('an unfit machine is refused, and a doubtful one gets a warning', () => {
   assert.equal(plan({ isClockSynchronized: undefined }).text, '');
 });
 
+test('an ingress node needs port 443 too', () => {
+  const listeners = [{ port: 443, owner: 'nginx.service' }];
+  assert.match(plan({ listeners, caddyUnit: { isUnused: true } }).text, /^fail: port 443 is in use by nginx\.service/);
+  assert.equal(plan({ listeners }, {}, { isIngress: false }).text, '');
+});
+
 test("Caddy's unit is disabled only if it serves its package's example on an ingress node", () => {
   const listeners = [{ port: 80, owner: 'caddy.service' }];
   assert.ok(plan({ listeners, caddyUnit: { isUnused: true } }).find('disable_caddy_unit'));

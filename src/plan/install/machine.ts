@@ -1,7 +1,7 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules; for other firewalls the operator gets the list of ports.
 import { portRangeOf } from '#model/defaults.ts';
-import { installPaths, installPorts, type UnitProgram } from '#model/installation.ts';
+import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/installation.ts';
 import { isObject } from '#model/json.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
 import type { Trouble } from '#plan/doctor/finding.ts';
@@ -85,12 +85,13 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
     }),
   );
   if (!isIngress) return { troubles, changes: [] };
-  const owner = ownerOf(installPorts.routes) ?? (caddyUnit && 'caddy.service');
-  const isFreed = caddyUnit?.isUnused === true && owner === 'caddy.service';
+  const owners = routePorts.map((port) => ownerOf(port) ?? (port === installPorts.routes ? caddyUnit && 'caddy.service' : undefined));
+  const isFreed = caddyUnit?.isUnused === true && owners[0] === 'caddy.service';
+  const at = owners.findIndex((owner) => owner !== undefined && !(isFreed && owner === 'caddy.service'));
   if (missingTools.includes('caddy'))
     troubles.push(failure('caddy is not installed, and an ingress node needs it', `install the package caddy, ${withoutRoutes}`));
-  else if (owner !== undefined && !isFreed)
-    troubles.push(failure(`port ${installPorts.routes} is in use by ${owner}, and routes need it`, `stop ${owner}, ${withoutRoutes}`));
+  else if (at >= 0)
+    troubles.push(failure(`port ${routePorts[at]} is in use by ${owners[at]}, and routes need it`, `stop ${owners[at]}, ${withoutRoutes}`));
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
@@ -135,7 +136,7 @@ function planFirewall(
   if (!firewall) return {};
   const { from, to } = portRangeOf({});
   const own = programs.flatMap((program) => portsOf[program] ?? []).filter((port) => port !== installPorts.agentHealth);
-  const ports = [...own, `${from}:${to}`, ...(isIngress ? [installPorts.routes, 443] : [])];
+  const ports = [...own, `${from}:${to}`, ...(isIngress ? routePorts : [])];
   const pool = freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};

@@ -8,6 +8,7 @@ import type { Steps } from './local-instances.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { IngressTable } from '#model/generated.ts';
 import { reservedService } from '#model/validation/rules.ts';
+import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from './snapshot.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
@@ -54,50 +55,12 @@ function pathGuard(path: string): object[] {
 
 const unavailable = { handler: 'static_response', status_code: 503, body: 'the port of this route is in use by another process\n' };
 
-/** Top-level domains that no public CA issues certificates for. */
-const privateDomains: ReadonlySet<string> = new Set('arpa corp example home internal invalid lan local localhost onion test'.split(' '));
-
-/** A public CA issues wildcard certificates only after a DNS challenge, and none for an address. */
-function canHaveCertificate(host: string, acme: CaddySnapshot['acme']): boolean {
-  const labels = host.split('.');
-  const last = labels.at(-1) ?? '';
-  if (host.startsWith('*') || /^[0-9]+$/.test(last)) return false;
-  return acme?.directory !== undefined || (labels.length > 1 && !privateDomains.has(last));
-}
-
-function isSecure(address: string): boolean {
-  return address.endsWith(':443');
-}
-
-type Serving = Pick<CaddySnapshot, 'acme' | 'certified' | 'listen'>;
+type Serving = Pick<CaddySnapshot, 'files' | 'listen'>;
 
 /** Where Caddy listens. Without a route it leaves its ports to apps. */
 export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
   if (table.routes.length === 0) return [];
   return table.listen.length > 0 ? table.listen : [...listen];
-}
-
-/** Hosts that need a certificate; none if Caddy does not listen on port 443. `waiting`: hosts that have no certificate yet. */
-export function securedHosts(table: IngressTable, caddy: Serving): { secured: string[]; waiting: string[] } {
-  if (!addressesOf(table, caddy).some(isSecure)) return { secured: [], waiting: [] };
-  const hosts = new Set(table.routes.map(({ host }) => host));
-  const secured = [...hosts].filter((host) => canHaveCertificate(host, caddy.acme)).sort();
-  return { secured, waiting: secured.filter((host) => caddy.certified?.has(host) === false) };
-}
-
-/** Hosts for which Caddy has no certificate yet. */
-export function uncertifiedHosts({ mode, table, ...caddy }: CaddySnapshot): string[] {
-  return mode === 'off' || !table ? [] : securedHosts(table, caddy).waiting;
-}
-
-/** Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the certificate. */
-function redirectTo(hosts: readonly string[]): object {
-  return {
-    '@id': 'photoncloud-to-https',
-    match: [{ protocol: 'http', host: hosts }],
-    handle: [{ handler: 'static_response', status_code: 308, headers: { Location: ['https://{http.request.host}{http.request.uri}'] } }],
-    terminal: true,
-  };
 }
 
 /**
@@ -115,25 +78,8 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
     ],
     terminal: true,
   }));
-  if (!listen.some(isSecure)) return { listen, automatic_https: { disable: true }, routes: [...routes, catchAll] };
-  const { secured, waiting } = securedHosts(table, caddy);
-  const redirected = [...new Set(secured).difference(new Set(waiting))];
-  const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(secured));
-  return {
-    listen,
-    automatic_https: { disable_redirects: true, skip: [...others].sort() },
-    // Without this policy, Caddy serves plain HTTP on port 443 until a host has a certificate.
-    tls_connection_policies: [{}],
-    routes: [...(redirected.length > 0 ? [redirectTo(redirected)] : []), ...routes, catchAll],
-  };
-}
-
-/** The ACME settings of a managed Caddy; undefined: Caddy's defaults. */
-function desiredTls({ acme, mode }: NodeSnapshot['caddy']): object | undefined {
-  if (mode !== 'managed' || !acme) return undefined;
-  const { ca_file: roots, directory: ca, email } = acme;
-  const issuer = { module: 'acme', ...(ca && { ca }), ...(email && { email }), ...(roots && { trusted_roots_pem_files: [roots] }) };
-  return { automation: { policies: [{ issuers: [issuer] }] } };
+  const https = httpsServer(table, caddy, listen);
+  return { listen, ...https, routes: [...https.routes, ...routes, catchAll] };
 }
 
 function at(value: unknown, path: string): unknown {
@@ -157,10 +103,12 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 /** The next write that brings Caddy to the desired routes; undefined if it has them. */
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
-  const tls = desiredTls(caddy);
+  const tls = desiredTls(table, caddy, server.listen);
   const differs = (path: string, value: unknown): boolean => canonicalJson(at(running, path)) !== canonicalJson(value);
-  if (caddy.mode === 'managed' && differs('apps/tls', tls))
-    return { path: 'apps', value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) } };
+  if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
+    const acmeRoots = table.https?.acme?.roots_pem;
+    return { path: 'apps', value: { http: { servers: { photoncloud: server } }, ...(tls && { tls }) }, ...(acmeRoots && { acmeRoots }) };
+  }
   return differs(caddyServerPath, server) ? { path: caddyServerPath, value: server } : undefined;
 }
 

@@ -6,7 +6,7 @@ import { type LocalInstance, localInstancesOf, type Steps } from './local-instan
 import { planImages } from './images/unused-images.ts';
 import { inBootOrder } from './boot.ts';
 import { planShutdown } from './shutdown.ts';
-import { planCaddy, routesDueInMs, uncertifiedHosts } from './caddy.ts';
+import { planCaddy, routesDueInMs } from './caddy.ts';
 import { identityProblem, planIdentity } from './certificates/node-certificate.ts';
 import { dueInMs, planInstance } from './instance.ts';
 import { planMesh, planNetworks, planSidecars } from './mesh.ts';
@@ -74,7 +74,6 @@ export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstan
   }
   if (snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity)) due.push(joinedAgainMs);
   if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting')) due.push(rebootAgainMs);
-  if (uncertifiedHosts(snapshot.caddy).length > 0) due.push(certifiedAgainMs);
   return due.length === 0 ? undefined : Math.min(...due);
 }
 
@@ -86,9 +85,6 @@ const rebootAgainMs = 1000;
 
 /** How often a node without a valid certificate checks for a new one. */
 const joinedAgainMs = 5000;
-
-/** How often a node checks whether Caddy has received missing certificates. */
-const certifiedAgainMs = 5000;
 
 /** A new process does not report when it is ready: the agent asks often at first, then less. */
 function askAgainInMs(waitedMs: number): number {

@@ -45,7 +45,7 @@ import {
   type NodeSnapshot,
   type TaskEnd,
 } from './snapshot.ts';
-import { appliedRevision, uncertifiedHosts } from './caddy.ts';
+import { appliedRevision } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
 import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
@@ -269,7 +269,6 @@ export const agentConditions = [
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
-  'https_pending',
   'sidecar_down',
   'identity_lost',
   'certificate_failed',
@@ -321,8 +320,6 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     const reason = readReason(blocked.reason, blocked.details);
     if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') add(reason.code, reason);
   }
-  const waiting = uncertifiedHosts(snapshot.caddy);
-  if (waiting.length > 0) add('https_pending', reasonOf('https_pending', { hosts: waiting }));
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.

@@ -229,23 +229,13 @@ export interface MeshSnapshot {
   };
 }
 
-/** The ACME server that issues certificates, in the format of the agent's configuration. */
-export interface AcmeSettings {
-  /** Absent: a public CA. */
-  directory?: string;
-  email?: string;
-  /** Roots that verify the server's own certificate. */
-  ca_file?: string;
-}
-
 /** This node's Caddy, and its settings. */
 export interface CaddySnapshot {
   mode: 'managed' | 'external' | 'off';
   /** Caddy's default addresses, if the ingress record has none. */
   listen: readonly string[];
-  acme?: AcmeSettings;
-  /** Hosts that Caddy has a certificate for; absent if unknown. */
-  certified?: ReadonlySet<string>;
+  /** Where a managed Caddy stores its certificates, and reads the roots of the ACME server. */
+  files?: { certificates: string; acmeRoots: string };
   /** The last known ingress record; undefined if this node has none. */
   table: IngressTable | undefined;
   /** The ingress record exists, but was never readable. */
@@ -442,6 +432,7 @@ export type NodePlan = Plan<NodeAction>;
 export interface CaddyServer {
   listen: string[];
   automatic_https: { disable: true } | { disable_redirects: true; skip: string[] };
+  protocols?: string[];
   tls_connection_policies?: object[];
   routes: object[];
 }
@@ -450,6 +441,8 @@ export interface CaddyServer {
 export interface CaddyWrite {
   path: string;
   value: object;
+  /** Must be in their file before the write. */
+  acmeRoots?: string;
 }
 
 /** Name of an instance on its node. Instance ids are unique only within a service. */

@@ -6,7 +6,7 @@ import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
-import { brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
+import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
 
 const mostLeft = 12;
 
@@ -39,6 +39,7 @@ export function explainNode(why: Why, id: string): boolean {
     if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
     why.block(`node ${id}`, { reason: type, details, message, since }, { about: { node: id, edit: editCommand('node', id) } });
   }
+  blockCertificates(why, ({ node_id: node }) => node === id);
   if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
   else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);

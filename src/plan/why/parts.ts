@@ -15,6 +15,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapsho
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { type About, adviceOn } from '#model/reasons/advice.ts';
 import type { DeniedCall } from './denied-calls.ts';
+import type { HostCertificate } from './https.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/reasons/commands.ts';
 
@@ -68,6 +69,7 @@ export interface WhyInput {
   storeFull?: boolean;
   /** Recent calls that no policy allows. */
   denied?: readonly DeniedCall[];
+  certificates?: readonly HostCertificate[];
 }
 
 /** Values that replace the defaults of an obstacle. */
@@ -213,4 +215,11 @@ export function brokenSince({ events, tables }: Why, { key }: InvalidRecord): st
 /** A time in ms since 1970 as RFC 3339. */
 export function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : timestamp(ms);
+}
+
+/** Adds what is wrong with the certificates of some hosts or nodes. */
+export function blockCertificates(why: Why, isMeant: (row: HostCertificate) => boolean): void {
+  for (const { host, node_id: node, problems } of (why.certificates ?? []).filter(isMeant))
+    for (const problem of problems)
+      why.block(problem.reason === 'host_elsewhere' ? host : `${host} on ${node}`, problem, { about: { node } });
 }

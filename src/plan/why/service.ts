@@ -12,6 +12,7 @@ import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts'
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
 import {
+  blockCertificates,
   brokenSince,
   followPlan,
   replaceText,
@@ -68,6 +69,7 @@ export function explainService(why: Why, name: string): boolean {
     why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
   if (status) blockStatus(why, name, status);
   blockBarred(why, name, instances);
+  blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   for (const call of why.denied ?? [])
     if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, explain('call_denied', call));
   if (runs[0]) blockRun(why, runs[0]);

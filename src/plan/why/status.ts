@@ -12,6 +12,7 @@ import { backupProblems } from '#plan/recovery/backups.ts';
 import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { deniedCalls } from './denied-calls.ts';
 import { byId, idsOf, kindOf, recordsOf } from './entries.ts';
+import { hostCertificates } from './https.ts';
 import { type VersionInUse, versionsIn } from '#plan/upgrade/versions.ts';
 import { type ExplainedReason, reasonIn } from './explained-reason.ts';
 
@@ -147,6 +148,8 @@ function findingsOf(facts: StatusFacts): StatusFinding[] {
   for (const found of all) out.push(...recordFindings(found, broken));
   out.push(...instanceFindings(all));
   for (const call of deniedCalls(all, facts.nowMs)) out.push(findingOf(`service/${call.source}`, explain('call_denied', call)));
+  for (const { node_id: node, problems } of hostCertificates(all, facts.nowMs))
+    out.push(...problems.map((problem) => findingOf(problem.reason === 'host_elsewhere' ? 'cluster' : `node/${node}`, problem, { node })));
   // Controllers and agents report invalid records too: prints each problem once.
   const seen = new Set<string>();
   return out.filter(

@@ -4,6 +4,7 @@
 // value of the `spread` label, then on the node; the least remaining capacity; the fewest instances; a hash.
 // An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
 // spread them better is about to have room.
+import { routePorts } from '#model/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/address.ts';
 import { ingressRole } from '#plan/cluster/ingress.ts';
 import { hostPortsOf } from '#model/defaults.ts';
@@ -247,9 +248,6 @@ export class Placer {
 function refusalOf({ instancesOnNode, use }: Candidate, request: PlacementRequest): PlacementFilter | undefined {
   return refusedBy('instance', use, request, instancesOnNode);
 }
-
-/** The usual ports of Caddy. Only the agent knows the real ones. */
-const routePorts = [80, 443];
 
 /** Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have more addresses. */
 function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): number {

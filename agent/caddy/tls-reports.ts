@@ -1,0 +1,100 @@
+// Reports the certificate that Caddy presents for each host, and why a host has none.
+// Guarantees: an expiry comes from a handshake. What cannot be observed stays as it was reported, and an unchanged report is not written.
+import { isIp, isLoopback } from '#model/address.ts';
+import type { TlsReport } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { timestamp } from '#model/time.ts';
+import { addressesOf } from '#plan/node/caddy.ts';
+import { checkAgainInMs, type HostReport, orderResults, tlsReport } from '#plan/node/certificates/tls-report.ts';
+import { secureAddress } from '#plan/node/https.ts';
+import type { CaddySnapshot } from '#plan/node/snapshot.ts';
+import type { Timer } from '#platform/ports.ts';
+import { repeatSpread } from '#platform/time/periodic.ts';
+import type { AgentInterfaces } from '#agent/interfaces.ts';
+import type { Part, PassResult } from '#agent/part.ts';
+import { OwnReport, type OwnReportOptions } from '#agent/state/own-report.ts';
+import { caddyProcess } from './caddy.ts';
+import type { HostChecks } from './host-checks.ts';
+
+interface TlsReportsOptions extends OwnReportOptions, Pick<AgentInterfaces, 'addresses' | 'clock' | 'log' | 'processes' | 'random'> {
+  hosts: HostChecks;
+}
+
+const everyMs = 3000;
+const resolveEveryMs = 60_000;
+
+export class TlsReports implements Part {
+  readonly #options: TlsReportsOptions;
+  readonly #record: OwnReport<'tls-report'>;
+  #caddy: CaddySnapshot | undefined;
+  #timer: Timer | undefined;
+  /** By host, monotonic ms. A reload of Caddy empties it. */
+  readonly #dueAtMs = new Map<string, number>();
+
+  constructor(options: TlsReportsOptions) {
+    this.#options = options;
+    this.#record = new OwnReport(options, 'tls-report');
+  }
+
+  follow({ snapshot: { caddy } }: PassResult): void {
+    this.#caddy = caddy;
+    if (caddy.behindSinceMs !== undefined) this.#dueAtMs.clear();
+    if (!this.#options.guard()) this.#record.forget();
+    if (!caddy.table?.https) return;
+    const onFailure = (err: unknown): void =>
+      this.#options.log.info({ err }, 'could not report the certificates of routes; the agent retries');
+    this.#timer ??= repeatSpread(this.#options, everyMs, () => this.#report(), onFailure);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#caddy = undefined;
+  }
+
+  async #report(): Promise<void> {
+    if (!this.#options.guard()) return;
+    await this.#record.update(async (before) => {
+      const next = await this.#observe(before);
+      return sameJson(next, before) ? undefined : next;
+    });
+  }
+
+  async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
+    const { clock, nodeId, processes } = this.#options;
+    const caddy = this.#caddy;
+    if (!caddy?.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;
+    const listen = secureAddress(addressesOf(caddy.table, caddy));
+    if (listen === undefined) return tlsReport(nodeId, [], true);
+    const orders = orderResults(caddy.mode === 'managed' ? (await processes.output(caddyProcess)).text : '');
+    const reported = new Map(before?.hosts.map((one) => [one.host, one]));
+    const hosts: HostReport[] = [];
+    for (const { host } of caddy.table.https.hosts) {
+      if (!this.#caddy) return undefined;
+      const last = reported.get(host) ?? { host };
+      const problem = orders.has(host) ? orders.get(host) : last.problem;
+      const isDue = problem !== last.problem || clock.monotonic() >= (this.#dueAtMs.get(host) ?? 0);
+      hosts.push(isDue ? await this.#check(listen, last, problem) : last);
+    }
+    return tlsReport(nodeId, hosts, false);
+  }
+
+  async #check(listen: string, last: HostReport, failure: string | undefined): Promise<HostReport> {
+    const { clock, hosts } = this.#options;
+    const { host } = last;
+    const expiry = await hosts.expiry(listen, host);
+    const expiresAt = expiry === undefined ? last.expires_at : expiry === 'none' ? undefined : timestamp(expiry);
+    // The line about the success may have left the end of the log.
+    const problem = failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '') ? undefined : failure;
+    const addresses = problem === undefined ? undefined : await this.#otherAddresses(host);
+    const next = { host, ...(expiresAt && { expires_at: expiresAt }), ...(problem && { problem }), ...(addresses && { addresses }) };
+    this.#dueAtMs.set(host, clock.monotonic() + (problem === undefined ? checkAgainInMs(next, clock.now()) : resolveEveryMs));
+    return next;
+  }
+
+  async #otherAddresses(host: string): Promise<string[] | undefined> {
+    const { addresses, hosts } = this.#options;
+    const found = await hosts.addresses(host);
+    const isHere = await Promise.all((found ?? []).filter((address) => !isLoopback(address)).map((address) => addresses.has(address)));
+    return isHere.includes(true) ? undefined : found?.filter(isIp).sort().slice(0, 8);
+  }
+}

@@ -1,0 +1,46 @@
+// What an ingress node reports about the certificates of its hosts, and when it checks them again. Pure.
+import type { TlsReport } from '#model/generated.ts';
+import { isObject } from '#model/json.ts';
+import { parseTimestamp } from '#model/time.ts';
+
+export type HostReport = TlsReport['hosts'][number];
+
+const [mostHosts, longestProblem] = [2000, 400];
+
+/** The result of each host's last order in Caddy's log: the CA's reason, or undefined after a success. */
+export function orderResults(log: string): Map<string, string | undefined> {
+  const results = new Map<string, string | undefined>();
+  for (const line of log.split('\n')) {
+    const { error, identifier, msg, problem } = line.includes('"identifier"') ? fieldsOf(line) : {};
+    if (typeof identifier !== 'string') continue;
+    const fail = (reason: string): void => void results.set(identifier, reason.slice(0, longestProblem));
+    if (msg === 'certificate obtained successfully' || msg === 'certificate renewed successfully') results.set(identifier, undefined);
+    if (msg === 'challenge failed' && isObject(problem)) fail(`${String(problem['type'])} - ${String(problem['detail'])}`);
+    // A reload cancels an order, and starts it again.
+    if (msg !== 'could not get certificate from issuer' || typeof error !== 'string' || error.includes('context canceled')) continue;
+    // After a failed challenge, Caddy only says that it has no other type of challenge.
+    if (!error.includes('no solvers available') || results.get(identifier) === undefined) fail(error);
+  }
+  return results;
+}
+
+function fieldsOf(line: string): Record<string, unknown> {
+  try {
+    const parsed: unknown = JSON.parse(line);
+    return isObject(parsed) ? parsed : {};
+  } catch {
+    return {};
+  }
+}
+
+/** The pause until the next handshake: a renewal shows within a twentieth of the remaining time. */
+export function checkAgainInMs({ expires_at: expiresAt = '' }: HostReport, nowMs: number): number {
+  return Math.min(600_000, ((parseTimestamp(expiresAt) ?? 0) - nowMs) / 20);
+}
+
+/** Keeps the hosts with a problem if there are too many. */
+export function tlsReport(nodeId: string, hosts: readonly HostReport[], isHttpOnly: boolean): TlsReport {
+  const isFine = (one: HostReport): number => Number(one.problem === undefined && one.expires_at !== undefined);
+  const kept = hosts.toSorted((a, b) => isFine(a) - isFine(b)).slice(0, mostHosts);
+  return { node_id: nodeId, ...(isHttpOnly && { is_http_only: true }), hosts: kept };
+}

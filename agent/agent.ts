@@ -144,7 +144,7 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
 
 /** The parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
-  const { hooks, cleaner, disks, outputs, filter, localCalls, localTargets, mesh, paths } = named.context;
+  const { hooks, cleaner, disks, outputs, filter, localCalls, localTargets, mesh, paths, secretCache } = named.context;
   const { signer } = interfaces;
   const sidecars = async () => {
     const sockets = new Set([...(await mesh.view(false)).files.keys()].map((service) => adminSocket(config, paths, service)));
@@ -166,6 +166,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     metrics,
     // After `actions`, so that no action waits for the engines' warnings or for the disk.
     named.reports,
+    secretCache,
     named.saved,
     hooks,
     cleaner,

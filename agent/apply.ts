@@ -21,6 +21,8 @@ import type { DiskWatch } from './state/disk-watch.ts';
 import type { TaskOutputs } from './state/job-output.ts';
 import type { AgentInterfaces } from './interfaces.ts';
 import type { ServiceUsers } from './processes/service-users.ts';
+import type { SecretCache } from './secrets/cache.ts';
+import type { InstanceFiles } from './secrets/instance-files.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from './sidecar/sidecar.ts';
 import type { TrustBundle } from './identity/trust-bundle.ts';
 
@@ -47,6 +49,8 @@ export interface ApplyContext {
   localTargets: LocalTargets;
   localCalls: LocalCalls;
   users: ServiceUsers;
+  secretCache: SecretCache;
+  secretFiles: InstanceFiles;
 }
 
 const processStopS = 10;
@@ -55,6 +59,10 @@ type UnitActions =
   | 'ensure_network'
   | 'remove_network'
   | 'ensure_image'
+  | 'fetch_secrets'
+  | 'write_secrets'
+  | 'signal_unit'
+  | 'remove_secrets'
   | 'create_unit'
   | 'start_unit'
   | 'pre_stop'
@@ -66,7 +74,8 @@ export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
   return { ...unitHandlers(context), ...otherHandlers(context) };
 }
 
-function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
+function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
+  const { interfaces, images, created, restarts, hooks, cleaner, secretCache, secretFiles } = context;
   const engine = (driver: DriverName): Engine => {
     const found = interfaces.engines[driver];
     if (found) return found;
@@ -87,6 +96,22 @@ function unitHandlers({ interfaces, images, created, restarts, hooks, cleaner }:
       await interfaces.policy.admitImage(digest);
       images.set(image, digest);
     },
+    fetch_secrets: async ({ instance, secrets, service }) => {
+      const given = await signerOf(interfaces).secrets(service, instance);
+      const values = secrets.map((id) => {
+        const found = given.find(({ name, version }) => name === id.name && version === id.version);
+        if (!found) throw new PhotonError('conflict', `the assignment of ${instance} has changed since the agent read it`);
+        return { id, value: found.value };
+      });
+      for (const { id, value } of values) secretCache.add(id, value);
+    },
+    write_secrets: (action) => secretFiles.write(action),
+    // After a crash between the two, the app gets its signal again.
+    signal_unit: async ({ driver, instance, service, signals, unit }) => {
+      for (const signal of signals) await engine(driver).signal(unit, signal);
+      await secretFiles.signalled(`${service}/${instance}`);
+    },
+    remove_secrets: ({ name }) => secretFiles.remove(name),
     create_unit: async ({ driver, spec, service, instance }) => {
       try {
         created.set(`${service}/${instance}`, await engine(driver).create(spec));
@@ -202,7 +227,7 @@ function provided<Store>(store: Store | undefined, what: string): Store {
 
 function signerOf(interfaces: AgentInterfaces): Signer {
   if (interfaces.signer) return interfaces.signer;
-  throw new PhotonError('api_unreachable', 'no controller is configured to sign certificates', {
+  throw new PhotonError('api_unreachable', 'no controller is configured', {
     next: "Set controller.api in the agent's configuration, and restart the agent",
   });
 }

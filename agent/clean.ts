@@ -17,6 +17,7 @@ import { openDrivers } from './drivers/index.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { createProcessStarter } from './processes/supervisor.ts';
+import { openMemoryFiles } from './secrets/memory.ts';
 
 /** Time for a database to save its data. */
 const appStopS = 60;
@@ -37,6 +38,8 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
     await starter.remove(spec.name);
   }
   for (const result of results) if (result.status === 'rejected') throw result.reason;
+  const [memory, { secrets, secretsKey }] = [openMemoryFiles(config.data_dir), pathsOf(config.data_dir)];
+  await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);
   if (config.mesh.enabled && config.mesh.packet_filter) await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
 }
 

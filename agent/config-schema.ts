@@ -90,6 +90,7 @@ export const schema: ConfigSchema = {
       signed_by: paths,
       low_ports: flag,
       local_calls: flag,
+      keep_secrets: flag,
       logs: flag,
       tunnel: flag,
       usage: flag,

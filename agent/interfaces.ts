@@ -4,6 +4,7 @@ import type {
   Clock,
   Files,
   Log,
+  MemoryFiles,
   PacketFilter,
   Prober,
   ProcessStarter,
@@ -62,6 +63,8 @@ export interface AgentInterfaces {
   random: Random;
   log: Log;
   files: StateFiles;
+  /** For the secrets of instances. */
+  memory: MemoryFiles;
   facts: MachineFacts;
   addresses: MachineAddresses;
   /** User of the agent. */

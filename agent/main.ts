@@ -45,6 +45,7 @@ import { hostChecks } from './caddy/host-checks.ts';
 import { handOnWaiting } from './caddy/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { createProcessStarter } from './processes/supervisor.ts';
+import { openMemoryFiles } from './secrets/memory.ts';
 import { installedProgram } from './sidecar/installed-build.ts';
 import { runsAlready } from './join/already-running.ts';
 import { createSidecarAdmin } from './sidecar/sidecar.ts';
@@ -107,6 +108,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     random: systemRandom,
     log,
     files,
+    memory: openMemoryFiles(config.data_dir),
     facts,
     usage,
     engineDisk: () => engineDiskOf(drivers),

@@ -69,6 +69,27 @@ const notServed = async (bed: Bed): Promise<void> => {
   await bed.clock.until(async () => (await bed.node()).ingress_revision === undefined, 60_000, 'the report');
 };
 
+/** Gives the app a version of a file for which it needs a signal. */
+async function giveToken(bed: Bed, digit: string): Promise<void> {
+  const version = digit.repeat(16);
+  bed.authority.secrets.push({ name: 'token', version, value: Buffer.from(digit) });
+  const run = { image: 'example/app:1', secrets: [{ name: 'token', version, on_change: 'signal' as const }] };
+  const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
+  const assignment = await bed.read<object>(key);
+  await (assignment ? bed.put(key, { ...assignment, run }) : bed.assign('web-0', { run }));
+  await bed.clock.until(async () => (await bed.instance('web-0'))?.secret_versions?.join() === version, 60_000, 'the version');
+}
+const hasToken = (bed: Bed): Promise<void> => giveToken(bed, '1').then(() => up(bed));
+const getsToken: Step = {
+  before: hasToken,
+  provoke: (bed) => giveToken(bed, '2'),
+  after: async (bed) => {
+    await bed.clock.advance(60_000);
+    await up(bed);
+    assert.deepEqual(bed.host.signals, ['web-0 SIGHUP']);
+  },
+};
+
 /** The type requires every kind, so that no new one is forgotten. */
 const steps: Record<NodeActionKind, Step> = {
   ensure_network: comesUp,
@@ -151,6 +172,20 @@ const steps: Record<NodeActionKind, Step> = {
   },
   issue_certificate: comesUp,
   ensure_image: comesUp,
+  fetch_secrets: getsToken,
+  write_secrets: getsToken,
+  signal_unit: getsToken,
+  remove_secrets: {
+    ...drains,
+    before: hasToken,
+    after: async (bed) => {
+      await nothingLeft(bed);
+      assert.deepEqual(
+        bed.host.files.all().filter((path) => /secrets|^.run/.test(path)),
+        [],
+      );
+    },
+  },
   create_unit: comesUp,
   write_mesh_config: comesUp,
   start_unit: comesUp,

@@ -19,6 +19,8 @@ import { LocalCalls } from './packet-filter/local-calls.ts';
 import { LocalTargets } from './packet-filter/local-targets.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
 import type { PassResult } from './part.ts';
+import { SecretCache } from './secrets/cache.ts';
+import { InstanceFiles } from './secrets/instance-files.ts';
 import { MeshStore } from './sidecar/sidecar.ts';
 import { ServiceUsers } from './processes/service-users.ts';
 import { AgentIdentity } from './state/agent-identity.ts';
@@ -114,10 +116,13 @@ export function createNamedParts(wiring: Wiring) {
 function createApplyContext({ interfaces, config, common, mark }: Wiring): ApplyContext {
   const { clock, clusterId, files, log, paths, prober, uid } = common;
   const bundle = new TrustBundle(files, paths.bundle);
+  const secretCache = new SecretCache(common);
   return {
     interfaces,
     config,
     paths,
+    secretCache,
+    secretFiles: new InstanceFiles(interfaces.memory, secretCache),
     bundle,
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
     mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, paths, bundle, clock, clusterId }),

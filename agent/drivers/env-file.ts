@@ -3,6 +3,7 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { PhotonError } from '#model/errors.ts';
+import type { Files, UnitSpec } from '#platform/ports.ts';
 import { type Ceiling, type OpenPath, withHostPath } from './host-paths.ts';
 
 const othersMayRead = 0o077;
@@ -58,4 +59,18 @@ export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Recor
     env[key] = line.slice(equals + 1);
   }
   return env;
+}
+
+/** The variables of a unit that the agent never saves: those of `env_file`, and those of secrets. Throws `process_failed`, and as `withHostPath`. */
+export async function readSecretEnv(
+  { envFile, secrets }: Pick<UnitSpec, 'envFile' | 'secrets'>,
+  files: Pick<Files, 'read'>,
+  ceiling?: Ceiling,
+): Promise<Record<string, string>> {
+  const text = secrets ? await files.read(secrets.variables) : '{}';
+  if (text === undefined)
+    throw new PhotonError('process_failed', 'the secrets of the instance are no longer in memory', {
+      next: 'Wait: the agent writes them again',
+    });
+  return { ...(envFile && (await readEnvFile(envFile, ceiling))), ...(JSON.parse(text) as Record<string, string>) };
 }

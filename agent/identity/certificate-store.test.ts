@@ -24,6 +24,7 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
     roots: () => Promise.resolve(root.certPem),
     reportRefusals: () => Promise.resolve(),
     neededImages: () => Promise.resolve([]),
+    secrets: () => Promise.resolve([]),
     sign: ({ csrPem }) => {
       const leaf = issueLeaf(issuing, { identity, publicKey: readCsr(csrPem).publicKey, now: nowMs + aheadMs });
       return Promise.resolve({ certPem: leaf.certPem, chainPem: issuing.certPem, bundlePem: root.certPem });

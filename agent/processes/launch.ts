@@ -55,6 +55,11 @@ function restrictions(spec: ProcessSpec, confining: Confining | undefined): stri
   return [...namespaces, '/bin/sh', '-c', confining.script, 'sh', ...drop, ...scope];
 }
 
+/** How many shells wait for the program, each as the parent of the next: the waiter, and the first process of its namespaces. */
+export function shellsAbove({ confinement, keepExit }: ProcessSpec): number {
+  return confinement ? 2 : Number(keepExit ?? false);
+}
+
 function withoutPrivileges(flags: readonly string[]): string[] {
   return [helper('setpriv'), ...flags, '--no-new-privs', '--'];
 }

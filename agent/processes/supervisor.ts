@@ -21,7 +21,7 @@ import type { CheckFailure } from '#plan/shared/unit.ts';
 import { Cgroups, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
 import { confined, namespacesOf, setupScript } from './confinement.ts';
-import { type Confining, defaultPath, launchOf, type Variables } from './launch.ts';
+import { type Confining, defaultPath, launchOf, shellsAbove, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';
 import { outputOfFile } from './output.ts';
 import { tryKill } from '#platform/system/exec.ts';
@@ -32,6 +32,7 @@ import {
   type KernelProcess,
   kernelProcess,
   leavingTitle,
+  oldestChildOf,
   processesNaming,
   processesWith,
   startedAtMs,
@@ -274,7 +275,10 @@ class Starter implements LocalStarter {
       const state = await this.#read(name);
       if (state?.pid === undefined || !this.#running(state))
         throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
-      kill(state.pid, signal);
+      let pid: number | undefined = state.pid;
+      for (let shells = shellsAbove(state.spec); shells > 0; shells--) pid &&= oldestChildOf(pid);
+      if (pid === undefined) throw new PhotonError('process_failed', `could not signal process ${name}: its program is not running`);
+      kill(pid, signal);
     });
   }
 

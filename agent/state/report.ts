@@ -3,6 +3,7 @@
 // Unchanged reports are not written. In a new session, the node's report is written last, as it confirms those of all instances.
 // The caller must: offer views only while the store is trusted, and call `forget` at the beginning of each session.
 import type { LocalInstance } from '#plan/node/local-instances.ts';
+import { secretVersionsOf } from '#plan/node/secrets.ts';
 import { hasMeshPorts } from '#plan/node/mesh.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/generated.ts';
@@ -286,7 +287,8 @@ export class Reporter {
     return [{ write: { key, value, expect: known.last.kv?.modRevision ?? 0 }, done, learn }];
   }
 
-  #factsOf(view: ReportView, { assignment, memory, name, unit }: LocalInstance, record: ServiceInstance): InstanceFacts {
+  #factsOf(view: ReportView, work: LocalInstance, record: ServiceInstance): InstanceFacts {
+    const { assignment, memory, name, unit } = work;
     const { images, restarts } = this.#options;
     const before = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
     this.#restartsBefore.set(name, before);
@@ -296,6 +298,7 @@ export class Reporter {
       // Callers use these ports also before the instance is ready.
       ...(memory.listening && hasMeshPorts(view.snapshot.mesh.served, assignment) && { listening: memory.listening }),
       hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
+      secretVersions: secretVersionsOf(view.snapshot, work),
       writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),

@@ -81,7 +81,7 @@ export class SnapshotMaker {
   async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;
-    const { interfaces, config } = this.#context;
+    const { interfaces, config, secretCache, secretFiles } = this.#context;
     const busy = new Set(executor.busy());
     const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
@@ -137,6 +137,7 @@ export class SnapshotMaker {
       outputs: this.#context.outputs.kept(),
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
+      secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },
       mesh,
       caddy: this.#caddy(reading, machine, mesh),
       busy,

@@ -111,6 +111,9 @@ test('a node gets the version that its assignment names, and only while it has t
   for (const node of ['node-1', 'node-2']) await put(keyOf(clusterId, 'node', node), {});
   assert.deepEqual((await fetchAs('node-1', asked)).fields, { secrets: [{ name: 'token', version, value: btoa('one') }] });
   assert.equal((await fetchAs('node-2', asked)).status, 403);
+  await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'secret-value', '_', 'token', version) }]);
+  const { fields, status } = await fetchAs('node-1', asked);
+  assert.deepEqual([status, fields['message']], [503, `secret/token: has no version ${version}`]);
   await store.transact([], [{ type: 'delete', key }]);
   assert.equal((await fetchAs('node-1', asked)).status, 403);
 });

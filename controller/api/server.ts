@@ -289,7 +289,7 @@ class Handler {
     if (route === `POST ${paths.images}`) return this.#images(caller, await readBody(request, imagesBytes));
     const body = await readBody(request);
     if (route === `POST ${paths.debug}`) return this.#debugged(caller, body);
-    if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, body);
+    if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, body, log);
     if (route === `POST ${paths.pushes}`) return this.#pushed(caller, body);
     if (route === `POST ${paths.volumes}`) return this.#volumeDeleted(caller, body);
     return route === `POST ${paths.certificates}` ? this.#certificate(caller, body, log) : this.#refused(caller, body);
@@ -341,10 +341,21 @@ class Handler {
     return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
   }
 
-  async #secrets({ nodeId }: Caller, body: Buffer): Promise<Answer> {
+  /** The node learns the cause of a failure, as people read it in the reason of its instance. */
+  async #secrets({ nodeId, spiffeId: actor }: Caller, body: Buffer, log: Log): Promise<Answer> {
+    const { refusals, secrets } = this.#options;
     const asked = readInstanceSecretsRequest(body);
     if (this.#fetched.fail(nodeId) === 'limited') return limited;
-    return { status: 200, body: await queued(this.#certificates, () => this.#options.secrets.ofInstance(nodeId, asked)) };
+    try {
+      return { status: 200, body: await queued(this.#certificates, () => secrets.ofInstance(nodeId, asked)) };
+    } catch (thrown) {
+      const error = asPhotonError(thrown);
+      if (error.code === 'internal') throw error;
+      const isDenied = error.code === 'api_denied';
+      if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
+      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance');
+      return { status: isDenied ? 403 : 503, body: { code: error.code, message: error.describe(), next: error.next } };
+    }
   }
 
   /** The node is the actor: it states who the person is, and could state anything. */

@@ -3,10 +3,11 @@
 // close(), owned.ts removes everything.
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { cpSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { namesPortRange } from '#agent/packet-filter/names-ports.ts';
+import { memoryPrefixes, ownerFile } from '#agent/secrets/memory.ts';
 import { removeNoted } from './containers.ts';
 import { endProcesses, noteStarted, ownDirectory, processesOf } from './owned.ts';
 import { removeTables } from './packet-filter.ts';
@@ -78,9 +79,21 @@ export async function removeScratch(dir: string, name?: string): Promise<void> {
   await endProcesses(() => processesOf(dir), dir);
   await removeNoted(dir);
   await removeTables(dir);
+  removeSecrets(dir);
   if (name !== undefined) keepLogs(name, dir);
   unmountBelow(dir);
   rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
+}
+
+/** What the agents of a directory have in memory. */
+function removeSecrets(dir: string): void {
+  for (const file of globSync(memoryPrefixes.map((prefix) => `${prefix}*/${ownerFile}`))) {
+    try {
+      if (readFileSync(file, 'utf8').startsWith(`${dir}/`)) rmSync(dirname(file), { recursive: true, force: true });
+    } catch {
+      // It belongs to another user, or another run has removed it.
+    }
+  }
 }
 
 /** A killed private Docker engine leaves its mounts. */

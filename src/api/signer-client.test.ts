@@ -281,7 +281,7 @@ describe('signer', () => {
         await assert.rejects(sign({ api: apis }), (error: PhotonError) => {
           assert.equal(error.code, 'api_unreachable');
           const each = apis.map((api, at) => `${api}: the controller answered ${[503, 500][at]}: it gave no reason`);
-          assert.equal(error.message, `none of the 2 known controllers signs: ${each.join('; ')}`);
+          assert.equal(error.message, `none of the 2 known controllers can serve the request: ${each.join('; ')}`);
           return true;
         });
         assert.deepEqual(asked, [0, 1]);

@@ -16,7 +16,10 @@ import {
   type DebugReport,
   type ImagesAnswer,
   type ImagesRequest,
+  type InstanceSecretsAnswer,
+  type InstanceSecretsRequest,
   paths,
+  secretMessageBytes,
   type RefusalsReport,
   type PushReport,
   type VolumeReport,
@@ -48,6 +51,9 @@ export interface SignerOptions {
   timeoutMs?: number;
 }
 
+/** Of `run.secrets`. */
+const mostSecrets = 64;
+
 /** Opens a new connection for each call. A refusal ends the call; after any other failure it tries the next controller. */
 export function createSigner(options: SignerOptions): Signer {
   return {
@@ -60,6 +66,10 @@ export function createSigner(options: SignerOptions): Signer {
     neededImages: (images) => {
       const body: ImagesRequest = { images: [...images] };
       return ask(options, paths.images, body, readNeededImages);
+    },
+    secrets: (service, instance) => {
+      const body: InstanceSecretsRequest = { service, instance_id: instance };
+      return ask({ ...options, largestAnswer: mostSecrets * secretMessageBytes }, paths.instanceSecrets, body, readSecrets);
     },
   };
 }
@@ -74,6 +84,13 @@ function readNeededImages(api: string, answer: ApiAnswer): string[] {
   const { needed } = answer.fields as ImagesAnswer;
   if (Array.isArray(needed)) return needed;
   throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', { where: api });
+}
+
+function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer['secrets']>> {
+  const { next, secrets } = answer.fields as Partial<InstanceSecretsAnswer> & { next?: unknown };
+  if (answer.status === 200 && Array.isArray(secrets)) return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
+  const { code, message } = refusalOf(api, answer);
+  throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
 }
 
 /** Resolves when the deletion of a volume is in the audit. */
@@ -120,19 +137,19 @@ function apisOf({ api }: Pick<SignerOptions, 'api'>): readonly string[] {
 
 /** Tries the controllers in order until `read` accepts a response. */
 async function ask<T>(
-  options: SignerOptions,
+  options: SignerOptions & { largestAnswer?: number },
   path: string,
   body: object | undefined,
   read: (api: string, answer: ApiAnswer) => T,
 ): Promise<T> {
-  const { timeoutMs, onAnswer } = options;
+  const { largestAnswer, timeoutMs, onAnswer } = options;
   const { certPem, keyPem, bundlePem } = await options.credentials();
   const problems: PhotonError[] = [];
   for (const api of apisOf(options)) {
     try {
       const own = { certPem, keyPem };
       const what = body ? ({ method: 'POST', body } as const) : ({ method: 'GET' } as const);
-      const call = { ...what, path, roots: bundlePem, own, ...(timeoutMs && { timeoutMs }) };
+      const call = { ...what, path, roots: bundlePem, own, ...(timeoutMs && { timeoutMs }), ...(largestAnswer && { largestAnswer }) };
       const answer = await callApi(api, call);
       const result = read(api, answer);
       onAnswer?.(api, controllersIn(answer));
@@ -159,7 +176,7 @@ function combinedError(problems: readonly PhotonError[]): PhotonError {
   if (!first) return new PhotonError('api_unreachable', 'no controller is configured');
   if (more.length === 0) return first;
   const each = problems.map(({ where, message }) => `${where}: ${message}`).join('; ');
-  return new PhotonError('api_unreachable', `none of the ${problems.length} known controllers signs: ${each}`, {
+  return new PhotonError('api_unreachable', `none of the ${problems.length} known controllers can serve the request: ${each}`, {
     ...(first.next !== undefined && { next: first.next }),
     cause: first,
   });

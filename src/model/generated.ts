@@ -84,6 +84,22 @@ export type Hostname = string;
  */
 export type ListeningPorts = Port[];
 /**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_version".
+ */
+export type SecretVersion = string;
+/**
+ * The versions that its app has of the files of `run.secrets` that change without a restart. Observed by the agent.
+ *
+ * @maxItems 64
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_versions".
+ */
+export type SecretVersions = SecretVersion[];
+/**
  * Its container has volumes of `run.image_volumes`, so it ends before its successor starts. Observed by the agent.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -122,13 +138,6 @@ export type Timestamp = string;
  * via the `definition` "secret_scope".
  */
 export type SecretScope = string;
-/**
- * Version of a secret: a keyed hash of its scope, name and value.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_version".
- */
-export type SecretVersion = string;
 /**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
@@ -799,7 +808,7 @@ export interface SecretUse {
    */
   gid?: number;
   /**
-   * What a new version does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes; a variable changes at the next start.
+   * What a new version does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes; a variable changes in new instances.
    */
   on_change?: 'restart' | 'signal' | 'none';
   /**
@@ -1724,6 +1733,7 @@ export interface InstanceReport {
    */
   container_id?: string;
   listening_ports?: ListeningPorts;
+  secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
   written_volumes?: WrittenVolumes;
   /**
@@ -2220,6 +2230,10 @@ export interface NodePolicy {
    */
   logs?: boolean;
   /**
+   * Whether the agent may keep secrets on its disk, encrypted, for a boot without controllers.
+   */
+  keep_secrets?: boolean;
+  /**
    * Whether calls between containers of the node may stay in the kernel, without encryption.
    */
   local_calls?: boolean;
@@ -2427,6 +2441,10 @@ export interface NodePolicy1 {
    * Whether people may read the output of apps through the agent.
    */
   logs?: boolean;
+  /**
+   * Whether the agent may keep secrets on its disk, encrypted, for a boot without controllers.
+   */
+  keep_secrets?: boolean;
   /**
    * Whether calls between containers of the node may stay in the kernel, without encryption.
    */
@@ -2701,6 +2719,7 @@ export interface ServiceInstance {
    */
   container_id?: string;
   listening_ports?: ListeningPorts;
+  secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
   written_volumes?: WrittenVolumes;
   /**
@@ -3460,6 +3479,10 @@ export interface NodePolicy2 {
    * Whether people may read the output of apps through the agent.
    */
   logs?: boolean;
+  /**
+   * Whether the agent may keep secrets on its disk, encrypted, for a boot without controllers.
+   */
+  keep_secrets?: boolean;
   /**
    * Whether calls between containers of the node may stay in the kernel, without encryption.
    */

@@ -1,6 +1,7 @@
 // `run.join`: what a container may combine with the namespaces of another service.
 import type { Run } from './generated.ts';
 import { normalizePath } from './path.ts';
+import { secretPathOf } from './secrets.ts';
 
 /** Docker mounts these in every container. */
 export const networkFiles = ['/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
@@ -11,7 +12,8 @@ export function isNetworkFile(target: string): boolean {
 }
 
 /** The network files over which a container mounts its own. */
-export function networkFilesOf({ files = [], secret_files: secrets = [], volumes = [] }: Run): string[] {
-  const targets = [...[...secrets, ...volumes].map(({ target }) => target), ...files.map(({ path }) => path)];
+export function networkFilesOf({ files = [], secret_files: local = [], secrets = [], volumes = [] }: Run): string[] {
+  const targets = [...[...local, ...volumes].map(({ target }) => target), ...files.map(({ path }) => path)];
+  targets.push(...secrets.flatMap((use) => secretPathOf(use) ?? []));
   return targets.filter(isNetworkFile).map(normalizePath);
 }

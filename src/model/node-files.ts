@@ -25,6 +25,9 @@ export function pathsOf(dataDir: string) {
     namesPorts: `${dataDir}/state/names-ports.json`,
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
+    /** Encrypted secrets, for a boot without controllers, and their key. */
+    secrets: `${dataDir}/secrets`,
+    secretsKey: `${dataDir}/state/secrets.key`,
     /** Containers have it as /etc/resolv.conf. */
     resolvConf: `${dataDir}/resolv.conf`,
     /** Content of `run.files`. */

@@ -1,5 +1,6 @@
 // Names of secrets, and the defaults of `run.secrets` (ADR 18).
 import type { Secret, SecretUse } from './generated.ts';
+import { normalizePath } from './path.ts';
 
 export type SecretId = Pick<Secret, 'scope' | 'name'>;
 
@@ -43,6 +44,15 @@ export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
   }));
   const placeOf = ({ env, target }: SecretUse): string => target ?? `=${env}`;
   return resolved.sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
+}
+
+/** Where an app finds the files of its secrets, unless their targets are absolute. */
+export const secretsDirectory = '/run/secrets';
+
+/** The path of a secret's file in a container; undefined if it is no file. */
+export function secretPathOf(use: SecretUse): string | undefined {
+  const target = resolveSecrets([use])[0]?.target;
+  return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
 }
 
 /** What a revision covers of a secret: its version only if a new one restarts the app. */

@@ -131,6 +131,8 @@ export interface Engine {
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
   start(id: string): Promise<void>;
+  /** Sends a signal to the main process of the app, if it runs. */
+  signal(id: string, signal: string): Promise<void>;
   /** Sends the signal, waits up to timeoutS, then kills. Without a signal: that of the image, or else SIGTERM. */
   stop(id: string, signal: string | undefined, timeoutS: number): Promise<void>;
   remove(id: string): Promise<void>;
@@ -206,6 +208,8 @@ export interface ProcessSpec {
   command: string;
   args: string[];
   env: Record<string, string>;
+  /** The file in memory with the variables of its secrets, for commands beside it. */
+  secretVariables?: string;
   cwd?: string;
   uid?: number;
   gid?: number;
@@ -276,6 +280,7 @@ export interface ProcessStarter {
    * running one stays. Until the old process ends, stop and remove affect both.
    */
   replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess>;
+  /** Sends a signal to the program, and not to its children. */
   signal(name: string, signal: string): Promise<void>;
   /** Runs a command with the user, environment, limits and confinement of a running process, and resolves with the reason if it fails. */
   check(
@@ -368,6 +373,25 @@ export interface Files {
   list(path: string): Promise<string[]>;
 }
 
+/** How a file in memory is written. Without `uid` and `gid` it belongs to this process. */
+export interface MemoryFile {
+  mode: number;
+  uid?: number | undefined;
+  gid?: number | undefined;
+  /** A free path from which it replaces the file in one step. Without it, the file is overwritten in place. */
+  temporary?: string;
+}
+
+/** A directory in memory, which outlives the agent but no boot. Paths are absolute, and below `root`. */
+export interface MemoryFiles extends Pick<Files, 'read' | 'remove'> {
+  readonly root: string;
+  /** The names in `root`. */
+  list(): Promise<string[]>;
+  /** Keeps an existing one. Its parent must exist, or be `root`. */
+  makeDirectory(path: string, mode: number): Promise<void>;
+  write(path: string, content: Buffer, file: MemoryFile): Promise<void>;
+}
+
 /** The sidecar's admin API, over its local socket. */
 export interface SidecarAdmin {
   /** Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not answer. */
@@ -418,6 +442,8 @@ export interface Signer {
   reportRefusals(refusals: readonly Refusal[]): Promise<void>;
   /** Those of the images that a service, a kept revision or an instance of the cluster needs. Fails if no controller knows that. */
   neededImages(images: readonly string[]): Promise<string[]>;
+  /** The versions that the assignment of an instance on this node names now. */
+  secrets(service: string, instanceId: string): Promise<{ name: string; version: string; value: Buffer }[]>;
 }
 
 /** Registries of images, as the controller asks them. */

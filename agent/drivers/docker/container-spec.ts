@@ -66,9 +66,12 @@ function volumeMount(
 
 /** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
 export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
-  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, volumePaths = [], volumes } = spec;
+  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, secrets, volumePaths = [], volumes } = spec;
   if (!names) return [];
-  const mounted = [...[...volumes, ...secretFiles].map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path)];
+  const mounted = [
+    ...[...volumes, ...secretFiles, ...(secrets?.mounts ?? [])].map(({ target }) => target),
+    ...[...files, ...tmpfs].map(({ path }) => path),
+  ];
   return unmountedPaths([...Object.keys(declared ?? {}), ...volumePaths], mounted).map((target) => ({
     source: volumeOfSlot(volumeAt(names.prefix, target), names.slot),
     target,
@@ -264,7 +267,7 @@ export function containerBody(
       ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
         ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
-        ...spec.secretFiles.map((file) => mount(file.source, file.target, true)),
+        ...[...spec.secretFiles, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
         ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
       ],
       ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),

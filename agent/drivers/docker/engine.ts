@@ -30,7 +30,8 @@ import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
 import { defaultStopSignal } from '#model/defaults.ts';
 import { containerBody, healthcheckOf, imageVolumesOf, isAttached, labelNames, labelsOf } from './container-spec.ts';
-import { readEnvFile } from '#agent/drivers/env-file.ts';
+import { readSecretEnv } from '#agent/drivers/env-file.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/drivers/host-paths.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
@@ -294,7 +295,7 @@ class DockerEngine implements ContainerEngine {
       throw new PhotonError('internal', `unit of ${spec.labels.cluster}/${spec.labels.node} given to the engine of ${clusterId}/${nodeId}`);
     }
     if (!spec.image) throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, { next: 'Set run.image' });
-    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
+    const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const ofImage = spec.imageVolumes ? imageVolumesOf(spec, await this.images.configOf(spec.image)) : [];
     const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
     const image = await this.images.localName(spec.image);
@@ -313,10 +314,10 @@ class DockerEngine implements ContainerEngine {
 
   async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const { files = [] } = spec.container ?? {};
-    if (files.length === 0) return this.#create(spec, secretEnv);
+    if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
     if (!canReadPrivateFiles(await this.#asked()))
-      throw new PhotonError('process_failed', "run.files: with SELinux or user namespaces, containers can't read the agent's files", {
-        next: 'Put these files into the image, or run the service on another node',
+      throw new PhotonError('process_failed', "with SELinux or user namespaces, containers can't read run.files or the files of secrets", {
+        next: 'Put run.files into the image and use secrets as variables, or run the service on another node',
       });
     return this.#configFiles.provide(files, (mounts) =>
       this.#create({ ...spec, secretFiles: [...spec.secretFiles, ...mounts] }, secretEnv),
@@ -448,6 +449,10 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
+  async signal(id: string, signal: string): Promise<void> {
+    if (await this.#present(id)) await this.#kill(id, signal);
+  }
+
   async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
@@ -483,7 +488,7 @@ class DockerEngine implements ContainerEngine {
       return true;
     } catch (error) {
       if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(wordsOf(error)))) return false;
-      throw engineError(error, `stop container ${id.slice(0, 12)}`);
+      throw engineError(error, `signal container ${id.slice(0, 12)}`);
     }
   }
 

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
+import { memoryPrefixes } from '#agent/secrets/memory.ts';
 import { PhotonError } from '#model/errors.ts';
 import { networkFiles } from '#model/joins.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
@@ -80,7 +81,7 @@ export class MountTargets {
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
-        const isOfApp = source.startsWith(`${this.#filesDirectory}/`) || isFileOfVolume(source);
+        const isOfApp = [`${this.#filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) || isFileOfVolume(source);
         return { target, isGranted: !volume && !isOfApp && !harmlessFiles.includes(source), source, volume: volume || undefined };
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({ target, isGranted: false })),

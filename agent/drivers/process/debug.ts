@@ -1,4 +1,4 @@
-// Commands beside the processes of apps, for people: with the app's user, confinement and environment, except secrets.
+// Commands beside the processes of apps, for people: with the app's user, confinement and environment, except `env_file`.
 // Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when the next agent starts.
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -9,6 +9,8 @@ import { appProcessPrefix } from '#model/unit-names.ts';
 import { type DebugRequest, outputStreams, type TerminalSize } from '#api/debug-protocol.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { terminalOf } from '#platform/system/procfs.ts';
 import { commandLine } from '#agent/debug/command-line.ts';
 import { copyCommand } from '#agent/debug/copy-command.ts';
@@ -35,7 +37,8 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
     });
   const [program = '', ...args] = terminal ? await inTerminal(command, terminal) : command;
   const { keepExit: _exit, labels: _labels, ...spec } = app.spec;
-  const env = { ...spec.env, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
+  const secrets = spec.secretVariables && (await readSecretEnv({ secrets: { variables: spec.secretVariables, mounts: [] } }, diskFiles));
+  const env = { ...spec.env, ...secrets, ...(terminal && { SHELL: '/bin/sh', TERM: terminal.type }) };
   const name = `debug-${randomBytes(4).toString('hex')}`;
   const cwd = spec.confinement ? '/' : `/proc/${app.pid}/cwd`;
   const beside = { ...(await userOf(app.pid)), ...spec };

@@ -5,6 +5,7 @@
 import { defaultStopSignal } from '#model/defaults.ts';
 import { join } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { secretsDirectory } from '#model/secrets.ts';
 import { appProcessPrefix } from '#model/unit-names.ts';
 import type {
   Engine,
@@ -19,7 +20,7 @@ import type {
 } from '#platform/ports.ts';
 import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
-import { checkSecretFile, readEnvFile } from '#agent/drivers/env-file.ts';
+import { checkSecretFile, readSecretEnv } from '#agent/drivers/env-file.ts';
 import { checkPortFree } from '#agent/drivers/free-port.ts';
 import { type Ceiling, checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
@@ -103,17 +104,24 @@ class ProcessEngine implements Engine {
           where: this.#file(instance),
         });
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
-      const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
+      const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
       for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
       const launched = await processSpec(spec);
       if (!spec.isConfined) for (const { source } of spec.volumes) await checkMounted({ field: 'volumes', path: source });
       const volumes = spec.isConfined ? spec.volumes : [];
-      await withVolumes(volumes, this.#options.ceiling, (opened) => this.#starter.start(launched, secretEnv, opened));
+      await withVolumes(volumes, this.#options.ceiling, (opened) =>
+        this.#starter.start(launched, secretEnv, [...opened, ...secretVolumes(spec)]),
+      );
       this.#errors.delete(instance);
     } catch (error) {
       this.#errors.set(instance, asPhotonError(error).explain());
       throw error;
     }
+  }
+
+  async signal(id: string, signal: string): Promise<void> {
+    const found = await this.#find(id);
+    if (found?.process?.state === 'running') await this.#starter.signal(found.process.name, signal);
   }
 
   async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
@@ -141,7 +149,7 @@ class ProcessEngine implements Engine {
     const spec = await this.#files.readAs(this.#file(instance), parseUnit);
     if (!spec)
       throw new PhotonError('unit_broken', 'the file with the settings of the process is missing', { where: this.#file(instance) });
-    const secretEnv = spec.envFile ? await readEnvFile(spec.envFile, this.#options.ceiling) : {};
+    const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
     return this.#starter.check(await processSpec(spec), command, timeoutMs, secretEnv);
   }
 
@@ -224,6 +232,9 @@ function refuseUnsupported(spec: UnitSpec): void {
   if (!spec.command?.length) refuse('run.command', 'a process needs a command');
   if (spec.sandbox.readOnlyRoot) refuse('run.sandbox.read_only_root', "a process uses the node's root file system");
   if (spec.sandbox.capAdd.length > 0) refuse('run.sandbox.cap_add', 'only containers get capabilities');
+  for (const { target } of spec.secrets?.mounts ?? [])
+    if (target !== secretsDirectory)
+      refuse(`run.secrets at ${target}`, 'a process finds its secrets in one directory, so a target must be relative');
   for (const { source, target } of [...spec.volumes, ...spec.secretFiles]) {
     if (source !== target)
       refuse(`${source} at ${target}`, 'a process uses the files of its node directly, so source and target must be the same path');
@@ -240,13 +251,25 @@ function withVolumes<T>([volume, ...others]: UnitSpec['volumes'], ceiling: Ceili
   });
 }
 
+/** Only the agent can change the way to its directory in memory, so that need not be open. */
+function secretVolumes({ isConfined, secrets }: UnitSpec): OpenVolume[] {
+  const mounts = (isConfined && secrets?.mounts) || [];
+  return mounts.map(({ source, target }) => ({ path: target, real: source, held: source, kind: 'directory', isReadOnly: true }));
+}
+
 async function processSpec(spec: UnitSpec): Promise<ProcessSpec> {
+  const [secrets] = spec.secrets?.mounts ?? [];
   const [command = '', ...rest] = spec.command ?? [];
   return {
     name: appProcessPrefix + spec.labels.instance,
     command,
     args: [...rest, ...(spec.args ?? [])],
-    env: { ...spec.env, ...(spec.publish ? { PORT: String(spec.publish.port) } : {}) },
+    env: {
+      ...spec.env,
+      ...(spec.publish ? { PORT: String(spec.publish.port) } : {}),
+      ...(secrets && { PHOTONCLOUD_SECRETS: spec.isConfined ? secrets.target : secrets.source }),
+    },
+    ...(spec.secrets && { secretVariables: spec.secrets.variables }),
     labels: { ...spec.labels },
     isApp: true,
     ...(spec.isConfined && { confinement: { volumes: spec.volumes.map(({ source }) => normalizePath(source)) } }),

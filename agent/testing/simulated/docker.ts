@@ -98,6 +98,11 @@ export class SimulatedDocker {
       },
       create: (spec) => pass('create', () => this.#create(spec, identity)),
       start: (id) => pass('start', () => this.#start(this.#mine(id, identity), id)),
+      signal: (id, signal) =>
+        pass('signal', () => {
+          const { unit } = this.#mine(id, identity) ?? {};
+          if (unit?.state === 'running') this.#host.signals.push(`${unit.labels.instance} ${signal}`);
+        }),
       stop: (id, _signal, timeoutS) =>
         pass('stop', () => {
           const container = this.#mine(id, identity);

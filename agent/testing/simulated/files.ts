@@ -1,6 +1,6 @@
 // A simulated disk: files by absolute path, which survive a crash of the agent.
 import { fileError } from '#platform/system/files.ts';
-import type { Files } from '#platform/ports.ts';
+import type { Files, MemoryFiles } from '#platform/ports.ts';
 import type { Gate, Life } from './gate.ts';
 
 export class SimulatedFiles {
@@ -72,4 +72,18 @@ export class SimulatedFiles {
     for (const known of this.#files.keys()) if (known.startsWith(`${path}/`)) names.add(known.slice(path.length + 1).split('/')[0] ?? '');
     return [...names].sort();
   }
+}
+
+/** A boot empties it. */
+export const memoryDirectory = '/run/memory';
+
+export function simulatedMemory(files: Files, root: string): MemoryFiles {
+  return {
+    root,
+    list: () => files.list(root),
+    read: (path) => files.read(path),
+    remove: (path) => files.remove(path),
+    makeDirectory: () => Promise.resolve(),
+    write: (path, content, { mode }) => files.write(path, content.toString(), mode),
+  };
 }

@@ -9,6 +9,7 @@ import type {
   Clock,
   ContainerEngine,
   Engine,
+  MemoryFiles,
   PacketFilter,
   Prober,
   ProcessStarter,
@@ -23,7 +24,7 @@ import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
 import { SimulatedCaddy } from './caddy.ts';
 import { SimulatedDocker } from './docker.ts';
-import { SimulatedFiles } from './files.ts';
+import { memoryDirectory, SimulatedFiles, simulatedMemory } from './files.ts';
 import { Gate, Life } from './gate.ts';
 import { createSimulatedProber } from './prober.ts';
 import { SimulatedProcesses } from './processes.ts';
@@ -44,6 +45,7 @@ export interface SimulatedPorts {
   processes: ProcessStarter;
   prober: Prober;
   files: StateFiles;
+  memory: MemoryFiles;
   caddy: CaddyAdmin;
   packetFilter: PacketFilter;
   sidecar: (socketPath: string) => SidecarAdmin;
@@ -70,6 +72,8 @@ export class SimulatedHost implements SimulatedMachine {
   /** Starts of units, and stops of units and processes, in order. */
   readonly starts: { instance: string; atMs: number }[] = [];
   readonly stops: string[] = [];
+  /** `instance signal` of each signal to a container. */
+  readonly signals: string[] = [];
   /** `instance path` of each `pre_stop` call that reached an app, in order. */
   readonly called: string[] = [];
   /** How an app answers a `pre_stop` call. */
@@ -112,6 +116,7 @@ export class SimulatedHost implements SimulatedMachine {
       processes,
       prober: createSimulatedProber(this, life),
       files,
+      memory: simulatedMemory(files, `${memoryDirectory}/${identity.nodeId}`),
       caddy: this.caddy.port(life),
       packetFilter: this.packetFilter.port(life, tableOf(identity.clusterId, identity.nodeId)),
       sidecar: (socketPath) => createSimulatedSidecarAdmin(this, life, socketPath),
@@ -151,6 +156,7 @@ export class SimulatedHost implements SimulatedMachine {
   /** Ends everything that runs and changes the boot id. */
   reboot(): void {
     this.bootId = this.random.hex(16);
+    this.files.remove(memoryDirectory);
     this.docker.stopAll();
     this.processes.stopAll();
     this.connections.clear();

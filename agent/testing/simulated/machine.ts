@@ -36,6 +36,7 @@ export interface SimulatedMachine {
   readonly calls: readonly CallView[];
   readonly unhealthy: ReadonlySet<string>;
   readonly starts: { instance: string; atMs: number }[];
+  readonly signals: string[];
   readonly stops: string[];
   readonly called: string[];
   hook: (instance: string) => { status: number; afterMs: number };

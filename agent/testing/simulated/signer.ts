@@ -19,6 +19,8 @@ export class SimulatedAuthority {
   readonly reported: Refusal[] = [];
   /** Images that the cluster needs. */
   readonly neededImages = new Set<string>();
+  /** What controllers give for every instance. */
+  readonly secrets: { name: string; version: string; value: Buffer }[] = [];
   /** Whether a service is assigned to a node: otherwise it gets no certificate there. */
   isAssigned: (service: string, nodeId: string) => boolean = () => true;
 
@@ -57,6 +59,7 @@ export class SimulatedAuthority {
         }),
       reportRefusals: (refusals) =>
         host.gate.pass(life, 'signer.reportRefusals', 'api_unreachable', () => void this.reported.push(...refusals)),
+      secrets: () => host.gate.pass(life, 'signer.secrets', 'api_unreachable', () => [...this.secrets]),
       neededImages: (images) =>
         host.gate.pass(life, 'signer.neededImages', 'api_unreachable', () => images.filter((image) => this.neededImages.has(image))),
     };

@@ -85,6 +85,11 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   restore_docker_chains: 'simulated',
   write_hosts: 'simulated',
   write_resolv_conf: 'simulated',
+  // Need a service with secrets: e2e/scenarios/apps/secrets.real.test.ts.
+  fetch_secrets: 'simulated',
+  write_secrets: 'simulated',
+  signal_unit: 'simulated',
+  remove_secrets: 'simulated',
   // Needs a Caddy that the agent has not started.
   remove_routes: 'simulated',
 };

@@ -234,6 +234,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   starting: ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogs({ node })}`,
   sidecar_pending: ({ node }) => `see the conditions of its node: photoncloud-ctl why node/${node}`,
   certificate_pending: (about) => `${reachSigner(about)}; see photoncloud-ctl why node/${about.node}`,
+  secret_pending: reachSigner,
   api_unreachable: reachSigner,
   api_denied: "the controller's log shows why it does not sign for this node",
   restarting: ({ output }) => `read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,

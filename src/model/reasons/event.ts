@@ -16,6 +16,7 @@ export const eventReasons = {
   completed: row({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
   unhealthy: row({ problem: 'text?' }, ({ problem }) => problem ?? 'no longer ready'),
   process_killed: row({}, () => 'the kernel killed one of its processes for lack of memory: check resources.memory_bytes'),
+  signalled: row({ signals: 'texts' }, ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`),
   stopped: row({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: row({}, () => 'nothing of it is left on its node'),
   placed: row(

@@ -47,6 +47,10 @@ export const instanceReasons = {
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
   ),
+  secret_pending: row(
+    { secrets: 'texts', problem: 'text?', advice: 'text?' },
+    ({ secrets, problem }) => `its node does not have the secret ${secrets.join(', ')} yet${because(problem)}`,
+  ),
   /** `address`: where the sidecar is to take the app's calls, and another process listens. */
   sidecar_pending: row({ address: 'text?' }, ({ address }) =>
     address === undefined

@@ -74,6 +74,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     restarts: 'agent',
     container_id: 'agent',
     listening_ports: 'agent',
+    secret_versions: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     image_digest: 'agent',

@@ -44,6 +44,8 @@ const rules: Rules = {
   signed_by: (_keys, run) => pushed(run),
   // It decides the way of calls.
   local_calls: () => undefined,
+  // It decides what the agent saves.
+  keep_secrets: () => undefined,
   // These limit people, not instances.
   logs: () => undefined,
   tunnel: () => undefined,

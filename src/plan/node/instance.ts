@@ -18,6 +18,7 @@ import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun, runOf
 import { abilitiesOf, driverOf } from '#model/drivers.ts';
 import type { Assignment, DriverName } from '#model/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/reasons.ts';
+import { directoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import { isPublished, needsOtherAddress } from './containers/address.ts';
 import { hostnameOf } from '#model/unit-names.ts';
@@ -359,7 +360,27 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
-function unitSpecOf(snapshot: NodeSnapshot, { assignment, joining, memory }: LocalInstance, network: UnitNetwork | undefined): UnitSpec {
+function volumesOf(run: ResolvedRun, { service, slot }: Assignment): UnitSpec['volumes'] {
+  return runOfSlot(run, slot).volumes.map(
+    ({ content, external, file, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
+      source,
+      target,
+      readOnly,
+      ...(external && { isExternal: true }),
+      ...(mustExist && { mustExist }),
+      ...(file && { isFile: true }),
+      ...((origin ?? content) && { hidesImage: true }),
+      ...(content && { content }),
+      ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${slot ?? 0}` } }),
+    }),
+  );
+}
+
+function unitSpecOf(
+  snapshot: NodeSnapshot,
+  { assignment, joining, memory, name }: LocalInstance,
+  network: UnitNetwork | undefined,
+): UnitSpec {
   const run = runHere(snapshot, assignment);
   const { app, resources, service, instance_id } = assignment;
   const image = assignment.image_digest ?? run.image;
@@ -376,21 +397,10 @@ function unitSpecOf(snapshot: NodeSnapshot, { assignment, joining, memory }: Loc
     env: environmentOf(snapshot, assignment),
     ...(run.env_file !== undefined && { envFile: run.env_file }),
     secretFiles: run.secret_files,
+    ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
     ...(run.user !== undefined && { user: run.user }),
     ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),
-    volumes: runOfSlot(run, assignment.slot).volumes.map(
-      ({ content, external, file, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
-        source,
-        target,
-        readOnly,
-        ...(external && { isExternal: true }),
-        ...(mustExist && { mustExist }),
-        ...(file && { isFile: true }),
-        ...((origin ?? content) && { hidesImage: true }),
-        ...(content && { content }),
-        ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${assignment.slot ?? 0}` } }),
-      }),
-    ),
+    volumes: volumesOf(run, assignment),
     ...(run.image_volumes !== undefined && {
       imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },
     }),

@@ -5,6 +5,7 @@ import { explainReason, reasonOfFailure } from '#model/reasons.ts';
 import { type LocalInstance, localInstancesOf, type Steps } from './local-instances.ts';
 import { planImages } from './images/unused-images.ts';
 import { inBootOrder } from './boot.ts';
+import { planSecretRemovals, withSecrets } from './secrets.ts';
 import { planShutdown } from './shutdown.ts';
 import { planCaddy, routesDueInMs } from './caddy.ts';
 import { identityProblem, planIdentity } from './certificates/node-certificate.ts';
@@ -29,7 +30,8 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
     planNetworks(snapshot, work),
     planMesh(snapshot, work),
     shutdown?.sidecars ?? planSidecars(snapshot),
-    ...work.map((one) => inBootOrder(snapshot, work, one, planInstance(snapshot, one))),
+    ...work.map((one) => withSecrets(snapshot, one, inBootOrder(snapshot, work, one, planInstance(snapshot, one)))),
+    planSecretRemovals(snapshot, work),
     shutdown?.caddy ?? planCaddy(snapshot),
   ];
   parts.push(

@@ -136,6 +136,7 @@ function whyNotRunning(snapshot: NodeSnapshot, plan: NodePlan, work: LocalInstan
   }
   const found = plan.blocked.find((blocked) => blocked.key === key);
   if (!found) return undefined;
+  if (found.reason === 'secret_pending' && found.details?.['problem'] === undefined) return undefined;
   if (found.reason !== 'certificate_pending' && found.reason !== 'network_pending') return explainedFields(found);
   // Steps that take seconds are not reported: each report is a write that all watchers receive.
   const behind = snapshot.waits.get(meshKey(service)) ?? snapshot.waits.get(`network/${service}`);
@@ -209,6 +210,7 @@ export interface InstanceFacts {
   imageDigest?: string;
   /** The ports at which its container listens now. */
   listening?: readonly number[];
+  secretVersions?: string[] | undefined;
   /** Whether its container has volumes of its image, and those with data. */
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
@@ -221,6 +223,7 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
+  if (facts.secretVersions) next.secret_versions = facts.secretVersions;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
   if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;

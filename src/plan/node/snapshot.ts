@@ -1,8 +1,19 @@
 // The input of the node planner: the node's desired state, its actual state, and what the agent remembers.
 // Plain data. Durations use the agent's monotonic clock (`monotonicMs`); `nowMs` is for timestamps only.
 import type { ErrorFacts } from '#model/errors.ts';
-import type { Assignment, CertificateAuthorities, DriverName, Grant, IngressTable, NodePolicy, ServiceInstance } from '#model/generated.ts';
+import type {
+  Assignment,
+  CertificateAuthorities,
+  DriverName,
+  Grant,
+  IngressTable,
+  NodePolicy,
+  SecretUse,
+  ServiceInstance,
+} from '#model/generated.ts';
 import type { Reason } from '#model/reasons.ts';
+import type { SecretVersionId } from '#model/secrets.ts';
+import type { SecretFile } from '#plan/secrets/contents.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
 import type { UnusedImage } from './images/view.ts';
@@ -273,6 +284,24 @@ export interface DependencyView {
   isReachable: boolean;
 }
 
+/** The secrets that an instance has in memory. */
+export interface WrittenSecrets {
+  revision: string;
+  /** In the order of its resolved `run.secrets`. Empty for a secret that is being written. */
+  versions: string[];
+  /** The signals that this run of its unit has not got yet. */
+  due?: { run: string; signals: string[] };
+}
+
+export interface SecretsSnapshot {
+  /** The agent's directory in memory. */
+  root: string;
+  /** The versions whose values the agent has. */
+  cached: readonly SecretVersionId[];
+  /** By `service/instance`. */
+  written: ReadonlyMap<string, WrittenSecrets>;
+}
+
 /** Everything that `planNode` reads. */
 export interface NodeSnapshot {
   nowMs: number;
@@ -349,6 +378,7 @@ export interface NodeSnapshot {
   /** The node's own certificate; absent if no controller is configured. */
   identity?: IdentityView;
   trust?: TrustView;
+  secrets: SecretsSnapshot;
   mesh: MeshSnapshot;
   caddy: CaddySnapshot;
   /** Keys of actions that ran during the observation. */
@@ -366,10 +396,30 @@ interface InstanceAct<Kind extends string> extends Act<Kind> {
   driver: DriverName;
 }
 
+interface SecretsWrite {
+  scope: string;
+  /** All secrets of the instance. */
+  uses: (SecretUse & { version: string })[];
+  /** The files that change. */
+  files: SecretFile[];
+  /** No unit uses what its directory has. */
+  isNew: boolean;
+  isContainer: boolean;
+  /** Of a process; absent: that of the agent. */
+  user?: string;
+  during: WrittenSecrets;
+  after: WrittenSecrets;
+}
+
 export type NodeAction =
   | (Act<'ensure_network'> & { hasIpv6: boolean })
   | (Act<'remove_network'> & { network: string })
   | (InstanceAct<'ensure_image'> & { image: string })
+  | (InstanceAct<'fetch_secrets'> & { secrets: SecretVersionId[] })
+  | (InstanceAct<'write_secrets'> & SecretsWrite)
+  | (InstanceAct<'signal_unit'> & { unit: string; signals: string[] })
+  /** `name`: `service/instance`. */
+  | (Action<'remove_secrets'> & { name: string })
   | (InstanceAct<'create_unit'> & { spec: UnitSpec })
   /** Without `unit`: the unit of the preceding `create_unit`. */
   | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean })
@@ -412,6 +462,7 @@ const endings: ReadonlySet<NodeActionKind> = new Set([
   'pre_stop',
   'stop_unit',
   'remove_unit',
+  'remove_secrets',
   'remove_mesh_config',
   'stop_sidecar',
   'stop_caddy',

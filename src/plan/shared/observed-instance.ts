@@ -32,14 +32,15 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
     image_digest,
     container_id,
     listening_ports,
+    secret_versions,
     has_image_volumes,
     written_volumes,
     exit_code,
     ended_at,
   } = record;
   const all = { reason, reason_code, reason_details, started, restarts, image_digest, container_id, listening_ports, exit_code, ended_at };
-  const volumes = { has_image_volumes, written_volumes };
-  return { state, ...Object.fromEntries(Object.entries({ ...all, ...volumes }).filter(([, value]) => value !== undefined)) };
+  const mounted = { secret_versions, has_image_volumes, written_volumes };
+  return { state, ...Object.fromEntries(Object.entries({ ...all, ...mounted }).filter(([, value]) => value !== undefined)) };
 }
 
 const mostListeningPorts = 64;

@@ -105,6 +105,14 @@ interface UnitVolume {
   sentFor?: { stack: string; slot: string };
 }
 
+/** The secrets of a unit, as paths in the machine's memory. */
+export interface UnitSecrets {
+  /** A file with a JSON object. */
+  variables: string;
+  /** Read-only. */
+  mounts: { source: string; target: string }[];
+}
+
 /** Everything that an engine needs to create a unit, with all defaults resolved. */
 export interface UnitSpec {
   labels: UnitLabels;
@@ -114,6 +122,7 @@ export interface UnitSpec {
   env: Record<string, string>;
   envFile?: string;
   secretFiles: { source: string; target: string }[];
+  secrets?: UnitSecrets;
   user?: string;
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */
   isConfined?: boolean;

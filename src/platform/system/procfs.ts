@@ -62,6 +62,11 @@ export function isAlive(pid: number, startTime: string): boolean {
   return found?.startTime === startTime && found.state !== 'Z' && found.state !== 'X';
 }
 
+/** The kernel lists the children of a process in the order in which they became its children. */
+export function oldestChildOf(pid: number): number | undefined {
+  return childrenOf(`/proc/${pid}/task/${pid}/children`)[0];
+}
+
 /** A UUID that changes with each boot of the machine. */
 export function bootId(): string {
   return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();

@@ -106,7 +106,7 @@ const startFailures = [
   'invalid_record',
 ];
 /** These may end at any moment, or begin after a long image pull: the time counts from their report. */
-const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending'];
+const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending', 'secret_pending'];
 
 /** Ends an attempt that can't start. */
 function checkStart(step: Step, task: Task, view: InstanceView): void {

@@ -79,6 +79,7 @@ export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
     images: new Set(),
     memory: new Map(),
     hooks: new Map(),
+    secrets: { root: '/run/memory', cached: [], written: new Map() },
     begun: new Set(),
     outputs: new Set(),
     mesh: {

@@ -1,0 +1,97 @@
+// The secrets of each instance, in a directory of its own in memory.
+// Guarantees: the directory says which versions it has, and which signal is due, also to the next agent. A file whose write was interrupted
+// counts as outdated. No other user of the machine can read a file, except the user of the instance's process.
+import { dirname } from 'node:path';
+import { resolveUser } from '#agent/processes/users.ts';
+import type { NodeAction, WrittenSecrets } from '#plan/node/snapshot.ts';
+import { directoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
+import type { MemoryFiles } from '#platform/ports.ts';
+import type { SecretCache } from './cache.ts';
+
+type Write = Extract<NodeAction, { kind: 'write_secrets' }>;
+
+const stateFile = 'state.json';
+
+export class InstanceFiles {
+  readonly #memory: MemoryFiles;
+  readonly #cache: SecretCache;
+  /** Undefined after a change. */
+  #known: ReadonlyMap<string, WrittenSecrets> | undefined;
+  #changes = 0;
+
+  constructor(memory: MemoryFiles, cache: SecretCache) {
+    this.#memory = memory;
+    this.#cache = cache;
+  }
+
+  /** By `service/instance`. `full`: also notices changes by other programs. */
+  async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
+    if (this.#known && !full) return this.#known;
+    const [found, changes] = [new Map<string, WrittenSecrets>(), this.#changes];
+    for (const name of (await this.#memory.list()).map((one) => one.replace('_', '/'))) found.set(name, await this.#read(name));
+    if (changes === this.#changes) this.#known = found;
+    return found;
+  }
+
+  /** Throws `process_failed`. */
+  async write(action: Write): Promise<void> {
+    const { after, during, files, instance, isContainer, isNew, scope, service, user, uses } = action;
+    const name = `${service}/${instance}`;
+    const directory = directoryOf(this.#memory.root, name);
+    const secrets = uses.map((use) => ({ use, value: this.#cache.get({ scope, ...use }) }));
+    const variables = variablesOf(secrets);
+    const { uid } = user === undefined ? { uid: undefined } : await resolveUser(user);
+    await this.#changing(async () => {
+      if (isNew) await this.#memory.remove(directory);
+      await this.#memory.makeDirectory(directory, isContainer ? 0o700 : 0o711);
+      await this.#writeJson(directory, stateFile, during);
+      for (const [at, { use, value }] of secrets.entries()) {
+        const file = files.find((one) => one.at === at);
+        if (!file) continue;
+        for (const parent of parentsOf(file.path)) await this.#memory.makeDirectory(`${directory}/${parent}`, 0o755);
+        const mode = Number.parseInt(use.mode ?? '0444', 8);
+        // All users can enter the directory of a process.
+        const rights = isContainer ? { mode, uid: use.uid, gid: use.gid } : { mode: (mode & 0o700) | 0o400, uid };
+        await this.#memory.write(`${directory}/${file.path}`, value, { ...rights, ...(!file.isMounted && temporaryIn(directory)) });
+      }
+      await this.#writeJson(directory, variablesFile, variables);
+      await this.#writeJson(directory, stateFile, after);
+    });
+  }
+
+  /** Notes that no signal is due. */
+  async signalled(name: string): Promise<void> {
+    const { due: _due, ...state } = await this.#read(name);
+    await this.#changing(() => this.#writeJson(directoryOf(this.#memory.root, name), stateFile, state));
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#changing(() => this.#memory.remove(directoryOf(this.#memory.root, name)));
+  }
+
+  async #read(name: string): Promise<WrittenSecrets> {
+    const text = await this.#memory.read(`${directoryOf(this.#memory.root, name)}/${stateFile}`);
+    return text === undefined ? { revision: '', versions: [] } : (JSON.parse(text) as WrittenSecrets);
+  }
+
+  #writeJson(directory: string, file: string, value: object): Promise<void> {
+    return this.#memory.write(`${directory}/${file}`, Buffer.from(JSON.stringify(value)), { mode: 0o600, ...temporaryIn(directory) });
+  }
+
+  async #changing(change: () => Promise<void>): Promise<void> {
+    try {
+      await change();
+    } finally {
+      this.#changes++;
+      this.#known = undefined;
+    }
+  }
+}
+
+const temporaryIn = (directory: string): { temporary: string } => ({ temporary: `${directory}/new` });
+
+/** The outermost first. */
+function parentsOf(path: string): string[] {
+  const parent = dirname(path);
+  return parent === '.' ? [] : [...parentsOf(parent), parent];
+}

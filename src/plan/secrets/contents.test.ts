@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { resolveRun } from '#model/defaults.ts';
+import type { Run } from '#model/generated.ts';
+import { secretFilesOf, unitSecretsOf } from './contents.ts';
+
+const mountsOf = (run: Run): string[] =>
+  unitSecretsOf(resolveRun({ image: 'app:1', ...run }), '/m').mounts.map(({ source, target }) => `${source} ${target}`);
+
+test('a container mounts the directory only for files that change, and if it has no other mount there', () => {
+  const secrets = [{ name: 'a' }, { name: 'b', target: '/run/secrets/tls/b', on_change: 'signal' as const }];
+  assert.deepEqual(mountsOf({ secrets: [{ name: 'a' }, { name: 'v', env: 'V' }] }), ['/m/file-1 /run/secrets/a']);
+  assert.deepEqual(mountsOf({ secrets }), ['/m/files /run/secrets']);
+  const volumes = [{ source: 'data', target: '/var/run/secrets/data' }];
+  assert.deepEqual(mountsOf({ secrets, volumes }), ['/m/file-0 /run/secrets/tls/b', '/m/file-1 /run/secrets/a']);
+});
+
+test('no target leads out of the directory of its instance', () => {
+  for (const target of ['../../etc/cron.d/a', '/run/secrets/../a', '.', 'a/..', '/run/secrets2/a'])
+    for (const run of [{ image: 'app:1' }, { driver: 'process' as const }])
+      assert.equal(secretFilesOf(resolveRun({ ...run, secrets: [{ name: 'a', target, on_change: 'none' }] }))[0]?.path, 'file-0', target);
+});

@@ -1,0 +1,73 @@
+// Turns the secrets of an instance into files and variables. Pure.
+// Guarantees: every path stays in the directory of the instance, whatever a target says. No error contains a value.
+import type { ResolvedRun } from '#model/defaults.ts';
+import { abilitiesOf } from '#model/drivers.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { SecretUse } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
+import { secretPathOf, secretsDirectory } from '#model/secrets.ts';
+import { isWithin } from '#plan/access/host-access.ts';
+import type { UnitSecrets } from '#plan/shared/unit.ts';
+
+/** Below the directory of an instance: what its app sees as /run/secrets, and its variables as JSON. */
+const shown = 'files';
+export const variablesFile = 'variables.json';
+
+export interface SecretFile {
+  /** Its index in the resolved `run.secrets`. */
+  at: number;
+  /** Relative to the directory of the instance. */
+  path: string;
+  target: string;
+  /** A container mounts the file itself, and would not see another file in its place. */
+  isMounted: boolean;
+}
+
+/** Names of services and instances have no `_`. */
+export function directoryOf(root: string, instanceName: string): string {
+  return `${root}/${instanceName.replace('/', '_')}`;
+}
+
+/** Only in a mounted directory can a file change in one step. But a read-only directory has no place for other mounts. */
+function mountsDirectory(run: ResolvedRun): boolean {
+  if (!abilitiesOf(run).isContainer) return true;
+  const { files = [], secrets = [], tmpfs = [], volume_paths: paths = [], volumes } = run;
+  const others = [...volumes.map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path), ...paths];
+  const isThere = (path: string): boolean => [secretsDirectory, `/var${secretsDirectory}`].some((one) => isWithin(path, one));
+  const isTaken = others.map(normalizePath).some(isThere) || secrets.some((use) => secretPathOf(use)?.startsWith('/var/run/secrets/'));
+  return !isTaken && secrets.some((use) => use.on_change !== undefined && isThere(secretPathOf(use) ?? '/'));
+}
+
+export function secretFilesOf(run: ResolvedRun): SecretFile[] {
+  const hasDirectory = mountsDirectory(run);
+  return (run.secrets ?? []).flatMap((use, at) => {
+    const target = secretPathOf(use);
+    if (target === undefined) return [];
+    const isMounted = !hasDirectory || !target.startsWith(`${secretsDirectory}/`);
+    return [{ at, target, isMounted, path: isMounted ? `file-${at}` : shown + target.slice(secretsDirectory.length) }];
+  });
+}
+
+/** Where an engine finds the secrets of an instance with this directory. */
+export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets {
+  const files = secretFilesOf(run);
+  const whole = files.some(({ isMounted }) => !isMounted) ? [{ path: shown, target: secretsDirectory }] : [];
+  const mounts = [...whole, ...files.filter(({ isMounted }) => isMounted)];
+  return {
+    variables: `${directory}/${variablesFile}`,
+    mounts: mounts.map(({ path, target }) => ({ source: `${directory}/${path}`, target })),
+  };
+}
+
+/** The variables that these secrets set. Throws `process_failed` for a value that no variable can have. */
+export function variablesOf(secrets: readonly { use: SecretUse; value: Buffer }[]): Record<string, string> {
+  return Object.fromEntries(secrets.flatMap(({ use, value }) => (use.env === undefined ? [] : [[use.env, textOf(use, value)]])));
+}
+
+function textOf({ name }: SecretUse, value: Buffer): string {
+  const text = value.toString();
+  if (!text.includes('\0') && Buffer.from(text).equals(value)) return text;
+  throw new PhotonError('process_failed', `the secret ${name} can't be a variable: its value is not text`, {
+    next: 'Use it as a file, or set it again in base64',
+  });
+}

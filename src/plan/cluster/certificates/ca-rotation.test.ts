@@ -179,6 +179,15 @@ test('after the operator finishes a rotation, it waits only for living nodes tha
   assert.deepEqual([cluster.waits(true), cluster.waits()], [[], ['node/n2', 'service/web on n1']]);
 });
 
+test('the operator can finish a rotation although a finished job has a certificate of the previous CA', () => {
+  const cluster = new Rotating(['n1']);
+  cluster.trust('n1', 'root-b');
+  assert.equal(cluster.step(), true);
+  cluster.put('service', { name: 'once', kind: 'job', protocol: 'tcp', ports: {}, run: { image: 'once:1' } });
+  cluster.certify('n1', 'ca-a', 80, undefined, 'once');
+  assert.deepEqual([cluster.waits(true), cluster.waits()], [[], ['service/once on n1']]);
+});
+
 test("an etcd under the cluster's CA must trust the next CA before it signs, and use it before the old one retires", () => {
   const cluster = new Rotating([]);
   const seen = (takes: string[], shows: string[]): void => {

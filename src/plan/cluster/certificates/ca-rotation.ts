@@ -13,6 +13,7 @@ import { refusedFrom } from '#plan/security/revocation.ts';
 import { confirmedNowMs } from '#plan/cluster/nodes/clock-skew.ts';
 import { type PlanContext, replace } from '#plan/cluster/context.ts';
 import { invalidReason } from '#plan/cluster/status.ts';
+import { nodesOf } from './revoke-orphaned.ts';
 
 /** The node, controller, store or service that blocks a step, and why. */
 export interface Waiting extends Explained {
@@ -35,7 +36,7 @@ export interface Rotation {
   next: CertificateAuthorities;
 }
 
-/** `finish` ignores unreachable nodes, and certificates that are replaced but have not expired. */
+/** `finish` ignores unreachable nodes, and certificates that are replaced or unused but have not expired. */
 export interface RotationOptions {
   finish?: boolean;
 }
@@ -151,6 +152,8 @@ interface Holding {
   /** Latest first. */
   certificates: NamedCertificate[];
   issuedMs: number;
+  /** A job without a task on the node: only its next run replaces the certificate. */
+  isIdle?: boolean;
 }
 
 function evaluateRenewal(context: PlanContext, record: CertificateAuthorities, options: RotationOptions): Rotation | undefined {
@@ -188,11 +191,11 @@ function inUse(context: PlanContext, existing: ReadonlySet<string>, finish: bool
     return revoked ? Math.min(expiresMs, refusedFrom(revoked.record)) : expiresMs;
   };
   const waits: Waiting[] = [];
-  for (const { who, nodeId, certificates, issuedMs } of holdings(context)) {
+  for (const { who, nodeId, certificates, issuedMs, isIdle } of holdings(context)) {
     const [latest] = certificates;
     const hasNext = latest !== undefined && !isOld(latest);
     const isReplaced = hasNext && nowMs - issuedMs >= settledMs;
-    if (finish && (isReplaced || context.nodes.get(nodeId).health !== 'alive')) continue;
+    if (finish && (isReplaced || isIdle || context.nodes.get(nodeId).health !== 'alive')) continue;
     const untilMs = Math.max(0, ...certificates.filter(isOld).map(endOf));
     if (untilMs <= nowMs) continue;
     const details = { holder: who, until: timestamp(untilMs) };
@@ -212,9 +215,17 @@ function holdings({ snapshot }: PlanContext): Holding[] {
     found.push({ who: `node/${nodeId}`, nodeId, certificates: [record, ...(record.previous ?? [])], issuedMs });
   }
   for (const [service, row] of issued) {
+    const isJob = snapshot.tables.services.get(service)?.record.kind === 'job';
+    const nodes = nodesOf(snapshot.tables, service);
     for (const [nodeId, { record }] of row) {
       const issuedMs = (parseTimestamp(record.not_before) ?? 0) + backdateMs;
-      found.push({ who: `service/${service} on ${nodeId}`, nodeId, certificates: [record, ...(record.previous ?? [])], issuedMs });
+      found.push({
+        who: `service/${service} on ${nodeId}`,
+        nodeId,
+        certificates: [record, ...(record.previous ?? [])],
+        issuedMs,
+        isIdle: isJob && !nodes.has(nodeId),
+      });
     }
   }
   return found.sort((a, b) => (a.who < b.who ? -1 : 1));

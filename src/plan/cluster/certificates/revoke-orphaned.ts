@@ -66,7 +66,7 @@ export function planCertificates(snapshot: ClusterSnapshot, before: OwnerlessSin
 }
 
 /** Nodes that a service is assigned to, including unreadable assignments. */
-function nodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
+export function nodesOf({ assignments, invalid }: ClusterTables, service: string): ReadonlySet<string> {
   const nodes = new Set([...(assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id));
   for (const { kind, ids } of invalid.values()) if (kind === 'assignment' && ids['service'] === service) nodes.add(ids['node_id'] ?? '');
   return nodes;

@@ -5,7 +5,7 @@
 set -euo pipefail
 
 # To add a program, add its package. Its command has the same name.
-declare -A version_of=([cosign]=3.0.4 [docker-compose]=5.5.1)
+declare -A version_of=([caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1)
 
 cache=/var/cache/photoncloud-programs
 

@@ -9,7 +9,11 @@ import { metricsPage } from './metrics.ts';
 
 const docs = `${import.meta.dirname}/../docs`;
 
-const formats: Record<string, string> = { 'date-time': 'date and time of RFC 3339', ip: 'IPv4 or IPv6 address' };
+const formats: Record<string, string> = {
+  'date-time': 'date and time of RFC 3339',
+  ip: 'IPv4 or IPv6 address',
+  'ip-range': 'IP address or network',
+};
 
 /** A readable type: `text`, `list of objects`, `one of a, b`. */
 function typeOf(schema: Schema): string {
@@ -102,7 +106,7 @@ run: { driver: docker, image: "example/hello:1" }
 
 \`get -o json\` and \`get -o yaml\` print such documents: the fields of the record, \`kind\`, and \`mod_revision\`, the store revision of the record's last change. \`apply\` refuses a document with \`mod_revision\` (exit code 4) if the operator's fields have changed since. For a single record with its full id, \`get\` prints one object, else a list. An invalid record is printed as \`{kind, key, invalid: true, problems, text, mod_revision}\`.
 
-\`apply\` never changes fields that the controller or an agent writes: a node's \`state\`, \`last_heartbeat\`, \`machine_id\`, \`drivers\` and \`conditions\`; an instance's \`desired\`, \`slot\`, \`revision\`, \`pinned\`, \`mesh_port\`, \`local_ports\` and everything that its agent observes; and the cluster's \`uid\`. These change only if the document names them: a service's \`restart\` and \`update.paused\`; a node's \`intent\`, \`capacity\` and \`hostname\`; the cluster's \`timings\`, \`service_range\`, \`epoch\` and \`created_at\`; and an instance's \`registered_at\`.
+\`apply\` never changes fields that the controller or an agent writes: a node's \`state\`, \`last_heartbeat\`, \`machine_id\`, \`drivers\` and \`conditions\`; an instance's \`desired\`, \`slot\`, \`revision\`, \`pinned\`, \`mesh_port\`, \`local_ports\` and everything that its agent observes; and the cluster's \`uid\`. These change only if the document names them: a service's \`restart\` and \`update.paused\`; a node's \`intent\`, \`capacity\` and \`hostname\`; the cluster's \`timings\`, \`service_range\`, \`ingress\`, \`epoch\` and \`created_at\`; and an instance's \`registered_at\`.
 `;
 
 const kindsInOrder = (Object.keys(kinds) as Kind[]).sort((a, b) => Number(kinds[b].operator) - Number(kinds[a].operator));

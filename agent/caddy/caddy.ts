@@ -2,6 +2,7 @@
 // Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests have a timeout, and
 // answers a size limit.
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
+import type { CaddyFeature } from '#model/generated.ts';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { CaddySnapshot } from '#plan/node/snapshot.ts';
@@ -20,21 +21,33 @@ function targetOf(admin: string): Target {
   return { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || '80') };
 }
 
+/** The admin API has no version. It converts a Caddyfile without loading it, and refuses one with an unknown option. */
+const probes: Readonly<Record<CaddyFeature, string>> = {
+  stream_close_delay: ':1 {\nreverse_proxy :2 {\nstream_close_delay 1s\n}\n}\n',
+  proxy_protocol: '{\nservers {\nlistener_wrappers {\nproxy_protocol\n}\n}\n}\n',
+  trusted_proxies_strict: '{\nservers {\ntrusted_proxies_strict\n}\n}\n',
+};
+const adaptPath = '/adapt';
+
 function send(target: Target, method: string, path: string, body?: string): Promise<Answer> {
   const headers: Record<string, string | number> = {};
   // Caddy rejects an unexpected Host header; over a socket it expects an empty one.
   if ('socketPath' in target) headers['host'] = '';
-  if (body !== undefined) Object.assign(headers, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) });
+  const type = path === adaptPath ? 'text/caddyfile' : 'application/json';
+  if (body !== undefined) Object.assign(headers, { 'content-type': type, 'content-length': Buffer.byteLength(body) });
   return exchange({ ...target, method, path, headers, setHost: !('socketPath' in target) }, bounds, body);
 }
 
 /** Caddy's admin API at `unix:PATH` or `http://host:port`. */
 export function createCaddyAdmin(admin: string): CaddyAdmin {
   const target = targetOf(admin);
+  /** Another Caddy can only answer after a failed request, or with another configuration. */
+  let seen: { config: string; features?: CaddyFeature[] } | undefined;
   const ask = async (method: string, path: string, body?: string): Promise<Answer> => {
     try {
       return await send(target, method, path, body);
     } catch (cause) {
+      seen = undefined;
       const message = cause instanceof Error ? cause.message : String(cause);
       throw new PhotonError('caddy_unreachable', `Caddy's admin API does not answer: ${message}`, { where: admin, cause });
     }
@@ -53,6 +66,7 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
     async config() {
       const answer = await ask('GET', '/config/');
       if (answer.status !== 200) throw refused('read the configuration of Caddy', answer);
+      if (seen?.config !== answer.text) seen = { config: answer.text };
       try {
         return (JSON.parse(answer.text) as unknown) ?? undefined;
       } catch (cause) {
@@ -62,6 +76,14 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
           cause,
         });
       }
+    },
+    async features() {
+      if (seen?.features) return seen.features;
+      const features: CaddyFeature[] = [];
+      for (const [feature, text] of Object.entries(probes))
+        if ((await ask('POST', adaptPath, text)).status === 200) features.push(feature as CaddyFeature);
+      if (seen) seen.features = features;
+      return features;
     },
     async put(path, value) {
       // PUT creates parents, but fails if the path exists. PATCH replaces a value, but fails if the path is missing.

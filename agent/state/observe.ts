@@ -4,7 +4,7 @@
 // the last answer while the next request runs, and a changed answer starts another pass.
 import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/errors.ts';
-import type { DriverName } from '#model/generated.ts';
+import type { CaddyFeature, DriverName } from '#model/generated.ts';
 import { failureOf } from '#model/reasons/of-error.ts';
 import type { NodeSnapshot, Observed, ServedView } from '#plan/node/snapshot.ts';
 import { type Engines, listEngines } from '#agent/drivers/engines.ts';
@@ -138,6 +138,8 @@ export interface Machine {
   networks: Observed<readonly UnitNetwork[]>;
   processes: Observed<readonly ObservedProcess[]>;
   caddy: Observed<unknown>;
+  /** As of Caddy's last answer. */
+  caddyFeatures: readonly CaddyFeature[];
 }
 
 export interface ObserverInterfaces {
@@ -156,6 +158,7 @@ export class Observer {
   readonly #networks: SingleRequest<UnitNetwork[]> | undefined;
   readonly #processes: SingleRequest<ObservedProcess[]>;
   readonly #caddy: SingleRequest<unknown>;
+  #caddyFeatures: readonly CaddyFeature[] = [];
   readonly #sidecars = new Map<string, { admin: SidecarAdmin; services: LatestAnswer<Awaited<ReturnType<SidecarAdmin['services']>>> }>();
 
   constructor(interfaces: ObserverInterfaces) {
@@ -170,7 +173,11 @@ export class Observer {
     const { networks, title = '' } = engines.find((engine) => engine.networks) ?? {};
     this.#networks = networks && new SingleRequest({ clock, what: title, ask: () => networks.list(), onBack: onLate });
     this.#processes = new SingleRequest({ clock, what: 'the process starter', ask: () => processes.list() });
-    const ask = (): Promise<unknown> => caddy?.config() ?? Promise.resolve(undefined);
+    const ask = async (): Promise<unknown> => {
+      const config = await caddy?.config();
+      this.#caddyFeatures = (await caddy?.features()) ?? [];
+      return config;
+    };
     this.#caddy = new SingleRequest({ clock, what: "Caddy's admin API", ask, onLate });
   }
 
@@ -188,7 +195,7 @@ export class Observer {
       const ids = known ? undefined : await this.#interfaces.engines[driver]?.alive?.();
       if (ids) alive[driver] = ids;
     }
-    return { engines: Object.fromEntries(engines), alive, networks, processes, caddy };
+    return { engines: Object.fromEntries(engines), alive, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
   }
 
   /** The warnings of all engines together; undefined if one of them does not answer. */

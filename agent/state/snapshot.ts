@@ -302,6 +302,7 @@ export class SnapshotMaker {
       table: reading.desired.table,
       tableUnknown: reading.desired.tableUnknown ?? false,
       running: machine.caddy,
+      features: machine.caddyFeatures,
       process,
     };
     const behind = caddy.running.known && caddy.table !== undefined && appliedRevision({ caddy, mesh }) === undefined;

@@ -23,6 +23,8 @@ export interface ExchangeOptions {
   pool: Pool;
   /** Fields that a response must not contain. */
   dropFromAnswer: Dropped;
+  /** Further fields of the response, with CR LF. */
+  addToAnswer?: string | undefined;
   /**
    * The error if a response's failure code means that the request never reached the app: the caller retries elsewhere, and the client does
    * not see this response.
@@ -126,7 +128,7 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   answerHead(text: string): Framing | Followed {
-    const { downstream, request, dropFromAnswer, unsentBy, closeAfter } = this.#options;
+    const { downstream, request, addToAnswer = '', dropFromAnswer, unsentBy, closeAfter } = this.#options;
     const answer = readAnswerHead(text, request.method);
     const { status, fields } = answer;
     if (status === switching) return this.#switch(answer);
@@ -146,7 +148,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#keep = downstream.keepsAlive && answer.body !== 'close' && !unchunk && !closeAfter();
     const sent = unchunk ? { ...answer, stated: undefined } : answer;
     const dropped = unchunk ? new Set([...dropFromAnswer, 'trailer']) : dropFromAnswer;
-    downstream.outbox.text(writeAnswerHead(sent, dropped, this.#connectionField()));
+    downstream.outbox.text(writeAnswerHead(sent, dropped, addToAnswer + this.#connectionField()));
     return this.#answerFraming;
   }
 
@@ -259,12 +261,12 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   #switch(answer: AnswerHead): 'over' {
-    const { downstream, request, dropFromAnswer } = this.#options;
+    const { downstream, request, addToAnswer = '', dropFromAnswer } = this.#options;
     if (request.upgrade === undefined) throw new BadMessage('the app switched protocols without a request to do so');
     this.#gotHead();
     this.#answer = answer;
     const upgrade = answer.fields.get('upgrade') ?? request.upgrade;
-    downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer, `connection: upgrade\r\nupgrade: ${upgrade}\r\n`));
+    downstream.outbox.text(writeAnswerHead(answer, dropFromAnswer, `${addToAnswer}connection: upgrade\r\nupgrade: ${upgrade}\r\n`));
     return 'over';
   }
 

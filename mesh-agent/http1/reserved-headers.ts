@@ -1,5 +1,6 @@
 // HTTP fields that belong to the mesh: incoming fields with these names are dropped.
 import { errorHeader } from '#client/failures.ts';
+import { stickyHeader } from '#model/route-options.ts';
 import type { Dropped } from './headers.ts';
 
 /** SPIFFE id of the caller, set by the callee's mesh agent. */
@@ -7,7 +8,7 @@ export const peerHeader = 'x-photoncloud-peer';
 /** Names the called service on the control port. */
 export const serviceHeader = 'x-photoncloud-service';
 
-export const ownInRequests: Dropped = new Set([peerHeader, serviceHeader]);
+export const ownInRequests: Dropped = new Set([peerHeader, serviceHeader, stickyHeader]);
 /** An app must not pretend to be a failure of the mesh. */
 export const ownInAnswers: Dropped = new Set([errorHeader]);
 export const noneDropped: Dropped = new Set();

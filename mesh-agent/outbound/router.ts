@@ -27,6 +27,7 @@ import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { noneDropped } from '#mesh-agent/http1/reserved-headers.ts';
 import { keyOfEndpoint, type Route, Routing } from './route-table.ts';
 import { Waiting } from './request-queue.ts';
+import { type Session, sessionOf } from './sticky.ts';
 
 export interface CallsOptions {
   service: string;
@@ -74,10 +75,12 @@ interface PendingCall {
   tried: Set<string>;
   /** Number of waits so far. */
   rounds: number;
+  session?: Session | undefined;
 }
 
 interface Carrier {
   repeatable: boolean;
+  session?: Session | undefined;
   run: (route: Route, headTimeoutMs: number, mayMove: () => boolean) => Promise<ExchangeResult>;
 }
 
@@ -172,11 +175,13 @@ export class Calls {
     const { clock, limits } = this.#options;
     const unsentBy = call.request.body === 0 ? appUnreachable : undefined;
     const options = { ...call, unsentBy, dropFromAnswer: noneDropped, splice: limits, clock };
+    const session = sessionOf(target, call.request.fields);
     return this.#carry(target, {
       repeatable: isRepeatable(call.request),
+      session,
       run: (route, headTimeoutMs, mayMove) => {
         const { pool, silence } = this.#connections.keptFor(target, route);
-        return exchange({ ...options, headTimeoutMs, mayMove, pool, silence });
+        return exchange({ ...options, headTimeoutMs, mayMove, pool, silence, addToAnswer: session?.cookieFor(route) });
       },
     });
   }
@@ -242,10 +247,11 @@ export class Calls {
     });
   }
 
-  #carry(target: string, { repeatable, run }: Carrier): Promise<Carried> {
+  #carry(target: string, { repeatable, run, session }: Carrier): Promise<Carried> {
     return this.#counted(target, async () => {
       const { clock } = this.#options;
       const call = await this.#begin(target);
+      call.session = session;
       for (let repeats = 0; ; ) {
         const route = this.#choose(call) ?? (await this.#next(call));
         const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
@@ -317,9 +323,12 @@ export class Calls {
   }
 
   /** The endpoint for the next attempt, or undefined if none can be called now. */
-  #choose({ target, tried, traffic }: PendingCall): Route | undefined {
+  #choose({ session, target, tried, traffic }: PendingCall): Route | undefined {
     const routes = this.#routing.table(target)?.routes ?? [];
     const fresh = tried.size === 0 ? routes : routes.filter(({ key }) => !tried.has(key));
+    const own = session && fresh.find((route) => session.isAt(route) && !this.#balancer.isEjected(route.key));
+    // A session waits for its instance if that is at its limit.
+    if (own) return this.#balancer.choose([own], traffic);
     // A single endpoint is tried again.
     return this.#balancer.choose(fresh.length > 0 ? fresh : routes, traffic);
   }

@@ -373,6 +373,13 @@ test('x-photoncloud names services of the stack as the file does', () => {
   assert.deepEqual(services[0]?.upstreams, [{ service: 'shop-my-db' }]);
 });
 
+test('a route in x-photoncloud keeps its options, and names the service of forward_auth as the file does', () => {
+  const route = '{ host: a.example, sticky: true, forward_auth: { service: my_sso } }';
+  const keys = `ports: [{ target: 80, app_protocol: http }]\nx-photoncloud: { routes: [${route}] }`;
+  const { services } = convert({ 'compose.yaml': `${inService(keys)}  my_sso: { image: sso }\n` }, { stack: 'shop' });
+  assert.deepEqual(services[0]?.routes, [{ host: 'a.example', sticky: true, forward_auth: { service: 'shop-my-sso' } }]);
+});
+
 test('in a stack, the UDP ports of ports and expose are reached from other machines', () => {
   const yaml = 'services: { dns: { image: dns, expose: ["67-68/udp", 80], ports: ["80:80", "5353:53/udp"] } }';
   assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).services[0]?.udp_ports, [67, 68, 53]);

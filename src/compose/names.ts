@@ -102,7 +102,8 @@ export function withRecordNames(fields: Part, names: ReadonlyMap<string, Service
   const renamed = (part: Part): Part => ({ ...part, value: names.get(textOf(part))?.record ?? part.value });
   const inUpstream = (part: Part): Part => changed(part, 'service', renamed);
   const waits = changed(changed(fields, 'after', eachOf(renamed)), 'after_started', eachOf(renamed));
-  return changed(waits, 'upstreams', eachOf(inUpstream));
+  const inRoute = (part: Part): Part => changed(part, 'forward_auth', inUpstream);
+  return changed(changed(waits, 'upstreams', eachOf(inUpstream)), 'routes', eachOf(inRoute));
 }
 
 function eachOf(change: (item: Part) => Part): (list: Part) => Part {

@@ -34,6 +34,12 @@ export function isIp(text: string): boolean {
   return text.includes(':') ? isIpv6(text) : isIpv4(text);
 }
 
+/** Whether the text is an address as for `isIp`, with or without the length of a prefix. */
+export function isIpRange(text: string): boolean {
+  const [, address = '', bits = '0'] = /^([^/]*)(?:\/(0|[1-9][0-9]{0,2}))?$/.exec(text) ?? [];
+  return isIp(address) && Number(bits) <= (address.includes(':') ? 128 : 32);
+}
+
 /** The eight numbers of a valid IPv6 address. */
 function groupsOf(ipv6: string): number[] {
   const numbersOf = (part: string): number[] =>

@@ -57,6 +57,15 @@ export type Sha256 = string;
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
+ * Their addresses or networks. Apps get their X-Forwarded-For, -Proto and -Host; those of other clients are replaced.
+ *
+ * @minItems 1
+ * @maxItems 256
+ *
+ * Items: An IPv4 or IPv6 address or network.
+ */
+export type AddressRanges = string[];
+/**
  * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
@@ -74,6 +83,43 @@ export type HostAccess = string[];
  * via the `definition` "hostname".
  */
 export type Hostname = string;
+/**
+ * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_strip_prefix".
+ */
+export type RouteStripPrefix = boolean;
+/**
+ * Addresses or networks of the clients; all others get the status 403.
+ *
+ * @minItems 1
+ * @maxItems 256
+ *
+ * Items: An IPv4 or IPv6 address or network.
+ */
+export type AddressRanges1 = string[];
+/**
+ * Larger bodies of requests get the status 413.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_max_body".
+ */
+export type RouteMaxBody = number;
+/**
+ * A cookie keeps each client at one instance while that instance is ready.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_sticky".
+ */
+export type RouteSticky = boolean;
+/**
+ * HTML for the status 503 while no instance is ready or reachable.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_page".
+ */
+export type RoutePage = string;
 /**
  * The TCP ports at which its container has listened so far, if it belongs to a stack. Observed by the agent.
  *
@@ -125,6 +171,13 @@ export type WrittenVolumes = string[];
  */
 export type DriverName = 'docker' | 'process';
 /**
+ * `stream_close_delay`: websockets survive a change of routes. `proxy_protocol`: it reads that protocol. `trusted_proxies_strict`: it finds the client behind several proxies.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "caddy_feature".
+ */
+export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_proxies_strict';
+/**
  * RFC 3339 date and time with zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -158,12 +211,33 @@ export type Aliases = string[];
  */
 export type Networks = string[];
 /**
+ * Addresses or networks of the clients; all others get the status 403.
+ *
+ * @minItems 1
+ * @maxItems 256
+ *
+ * Items: An IPv4 or IPv6 address or network.
+ */
+export type AddressRanges2 = string[];
+/**
  * A revision of the store.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "mod_revision".
  */
 export type ModRevision = number;
+/**
+ * Addresses, or networks such as 10.0.0.0/8.
+ *
+ * @minItems 1
+ * @maxItems 256
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "address_ranges".
+ *
+ * Items: An IPv4 or IPv6 address or network.
+ */
+export type AddressRanges3 = string[];
 
 export interface Records {
   Assignment?: Assignment;
@@ -1166,7 +1240,7 @@ export interface CallTarget {
     stack?: string;
     traffic?: Traffic;
     /**
-     * It has routes, so ingress nodes may call it unless a policy denies that.
+     * It has routes, or is the `forward_auth` of one, so ingress nodes may call it unless a policy denies that.
      */
     has_routes?: boolean;
   };
@@ -1349,6 +1423,7 @@ export interface ClusterMeta {
    * Whether a service may call another one if no policy with `access` applies. `init` sets `deny` if the store has TLS.
    */
   mesh_access?: 'allow' | 'deny';
+  ingress?: IngressProxies;
   acme?: Acme;
   /**
    * Timings of the cluster.
@@ -1375,6 +1450,19 @@ export interface ClusterMeta {
      */
     events_ttl_s?: number;
   };
+}
+/**
+ * Load balancers in front of the ingress nodes.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "ingress_proxies".
+ */
+export interface IngressProxies {
+  trusted_proxies: AddressRanges;
+  /**
+   * They may state the address of the client with the PROXY protocol. Needs Caddy 2.7.
+   */
+  proxy_protocol?: boolean;
 }
 /**
  * The ACME server for routes with `tls: acme`. Each ingress node has an account of its own there.
@@ -1690,7 +1778,108 @@ export interface IngressTable {
      * Create revision of the Service; the older service keeps a contested route.
      */
     created_revision: number;
+    redirect?: RouteRedirect;
+    strip_prefix?: RouteStripPrefix;
+    request_headers?: RouteHeaders;
+    response_headers?: RouteHeaders1;
+    hsts?: RouteHsts;
+    allow?: AddressRanges1;
+    forward_auth?: RouteForwardAuth;
+    max_body_bytes?: RouteMaxBody;
+    sticky?: RouteSticky;
+    unavailable_page?: RoutePage;
+    /**
+     * host:port of the local mesh agent for `forward_auth`. Without it, a route with `forward_auth` answers 503.
+     */
+    auth_addr?: string;
   }[];
+  proxies?: IngressProxies;
+}
+/**
+ * Answer with a redirect; the app gets no request.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_redirect".
+ */
+export interface RouteRedirect {
+  /**
+   * A URL with http or https.
+   */
+  to: string;
+  /**
+   * Append the path and the query of the request.
+   */
+  keep_path?: boolean;
+  /**
+   * Status 308, which browsers remember, instead of 307.
+   */
+  permanent?: boolean;
+}
+/**
+ * Headers to set for the app; an empty value removes one.
+ */
+export interface RouteHeaders {
+  /**
+   * Printable ASCII.
+   */
+  [k: string]: string;
+}
+/**
+ * Headers to set for the client; an empty value removes one.
+ */
+export interface RouteHeaders1 {
+  /**
+   * Printable ASCII.
+   */
+  [k: string]: string;
+}
+/**
+ * Send Strict-Transport-Security over HTTPS.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_hsts".
+ */
+export interface RouteHsts {
+  /**
+   * Seconds for which browsers refuse plain HTTP.
+   */
+  max_age_s: number;
+  /**
+   * Also for all names below the host.
+   */
+  include_subdomains?: boolean;
+  /**
+   * Let browsers ship with this rule.
+   */
+  preload?: boolean;
+}
+/**
+ * Ask another service about each request. With a status 2xx the request passes; any other response goes to the client.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_forward_auth".
+ */
+export interface RouteForwardAuth {
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  service: string;
+  /**
+   * A TCP port.
+   */
+  port?: number;
+  /**
+   * Path and query of the GET request, which has the headers of the client, X-Forwarded-Method and X-Forwarded-Uri.
+   */
+  path?: string;
+  /**
+   * Headers of its response that the app gets instead of the client's. Headers with `_` in their name are then removed.
+   *
+   * @maxItems 16
+   *
+   * Items: The name of a header.
+   */
+  copy_headers?: string[];
 }
 /**
  * What an agent observes of one instance: key `reports/{node_id}/instances/{service}/{instance_id}`. The controller copies it into the instance's record if the instance is assigned to this node, and deletes it after the instance.
@@ -2141,6 +2330,7 @@ export interface NodeReport {
    * Revision of the ingress table that the node's Caddy runs; absent if none is applied.
    */
   ingress_revision?: number;
+  caddy?: NodeCaddy;
   /**
    * Ids of the root CAs that the node's programs trust; empty if the node is not part of the mesh.
    *
@@ -2259,6 +2449,28 @@ export interface NodePolicy {
   volumes?: boolean;
 }
 /**
+ * The node's Caddy; absent if it has no table of routes.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "node_caddy".
+ */
+export interface NodeCaddy {
+  /**
+   * Where it listens.
+   *
+   * @maxItems 16
+   *
+   * Items: host:port or :port.
+   */
+  listen: string[];
+  /**
+   * What it can do that Caddy 2.6 cannot.
+   *
+   * @maxItems 16
+   */
+  features: CaddyFeature[];
+}
+/**
  * A fact that an operator should know. Only conditions that hold are listed.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2358,6 +2570,7 @@ export interface Node {
    * Revision of the ingress table that this node's Caddy runs; absent if none is applied.
    */
   ingress_revision?: number;
+  caddy?: NodeCaddy;
   /**
    * Ids of the root CAs that this node's programs trust, as its agent reports; empty if the node is not part of the mesh.
    *
@@ -2976,6 +3189,21 @@ export interface ServiceStatus {
    * RFC 3339 date and time with zone.
    */
   next_run_at?: string;
+  /**
+   * The host names of its routes that belong to its stack. No other stack gets them.
+   */
+  hosts?: {
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+    /**
+     * The host names.
+     *
+     * @maxItems 64
+     */
+    names: Hostname[];
+  };
 }
 /**
  * What to run: key `services/{name}`, written by the operator. Without `run` it is unmanaged: another program starts it, and the operator registers its instances.
@@ -3136,6 +3364,16 @@ export interface Service {
      * A TCP port.
      */
     port?: number;
+    redirect?: RouteRedirect;
+    strip_prefix?: RouteStripPrefix;
+    request_headers?: RouteHeaders2;
+    response_headers?: RouteHeaders3;
+    hsts?: RouteHsts;
+    allow?: AddressRanges2;
+    forward_auth?: RouteForwardAuth;
+    max_body_bytes?: RouteMaxBody;
+    sticky?: RouteSticky;
+    unavailable_page?: RoutePage;
     /**
      * Where the certificate of the host comes from. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
      */
@@ -3228,6 +3466,24 @@ export interface Service {
      */
     start_within_s?: number;
   };
+}
+/**
+ * Headers to set for the app; an empty value removes one.
+ */
+export interface RouteHeaders2 {
+  /**
+   * Printable ASCII.
+   */
+  [k: string]: string;
+}
+/**
+ * Headers to set for the client; an empty value removes one.
+ */
+export interface RouteHeaders3 {
+  /**
+   * Printable ASCII.
+   */
+  [k: string]: string;
 }
 /**
  * A service that this one calls through a fixed local port of its sidecar.
@@ -3418,6 +3674,18 @@ export interface WaitingMachine {
    * @maxItems 1
    */
   used?: JoinUse[];
+}
+/**
+ * Headers by name.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_headers".
+ */
+export interface RouteHeaders4 {
+  /**
+   * Printable ASCII.
+   */
+  [k: string]: string;
 }
 /**
  * The task and run of an instance.

@@ -1,7 +1,7 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
 // conformance suite.
 import type { CallView } from '#model/sidecar-view.ts';
-import type { DriverName } from '#model/generated.ts';
+import type { CaddyFeature, DriverName } from '#model/generated.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { LocalConnection } from '#plan/shared/local-connections.ts';
@@ -318,6 +318,8 @@ export interface Prober {
 /** The admin API of one Caddy. `config` returns its whole running configuration, or undefined if it has none. */
 export interface CaddyAdmin {
   config(): Promise<unknown>;
+  /** What the Caddy that answered the last `config` can do. */
+  features(): Promise<CaddyFeature[]>;
   /**
    * Replaces the value at a config path (`apps/http/servers/photoncloud`) and creates its parents. Atomic; each write reloads Caddy once.
    */

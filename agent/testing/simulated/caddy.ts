@@ -29,6 +29,7 @@ export class SimulatedCaddy {
       });
     return {
       config: () => pass('config', () => structuredClone(this.#config)),
+      features: () => Promise.resolve([]),
       put: (path, value) => pass('put', () => this.#put(path.split('/'), structuredClone(value))),
       remove: (path) => pass('remove', () => this.#remove(path.split('/'))),
     };

@@ -18,7 +18,8 @@ export interface RunningCaddy {
   stop(): Promise<void>;
 }
 
-export async function startCaddy(): Promise<RunningCaddy> {
+/** `command`: another Caddy than the one in the PATH. */
+export async function startCaddy(command = 'caddy'): Promise<RunningCaddy> {
   startsRealPart('Caddy');
   const scratch = await createScratch('caddy');
   const port = await freePort();
@@ -28,7 +29,7 @@ export async function startCaddy(): Promise<RunningCaddy> {
   const begin = async (): Promise<Program> => {
     const program = startProgram(scratch, {
       name: 'caddy',
-      command: 'caddy',
+      command,
       args: ['run', '--config', config],
       env: { HOME: scratch.dir, XDG_DATA_HOME: join(scratch.dir, 'data'), XDG_CONFIG_HOME: join(scratch.dir, 'config') },
       logFile: join(scratch.dir, 'caddy.log'),

@@ -140,6 +140,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   no_ingress: ({ edit }) =>
     `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
   routes_pending: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+  host_taken: ({ edit }) => `choose another host name, or first remove it from the other stack: ${edit}`,
+  auth_refused: 'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
   route_conflict: ({ edit }) => `remove the route from one of the services: ${edit}`,
   tls_conflict: ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,
   ingress_behind: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
@@ -199,6 +201,9 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   users_used_up: "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",
   caddy_off: "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   caddy_unreachable: "check that Caddy runs on the node, and its admin address in the agent's configuration",
+  caddy_too_old: 'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
+  ingress_unreachable: ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
+  route_failed: ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,
   caddy_refused: "read Caddy's log on the node",
   https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
   https_failed:

@@ -22,6 +22,16 @@ export const clusterReasons = {
     { host: 'text', holder: 'text', tls: 'text' },
     ({ host, holder, tls }) => `the older service ${holder} decides about the certificate of ${host}, with tls ${tls}`,
   ),
+  /** `owned`: the name of `holder`, which is `host`, or matches it as a wildcard, or is matched by it. */
+  host_taken: row(
+    { host: 'text', service: 'text', holder: 'text', owned: 'text', stack: 'text?' },
+    ({ host, service, holder, owned, stack }) =>
+      `${service} gets no route for ${host}: ${owned} belongs to ${stack === undefined ? 'the services without a stack' : `the stack ${stack}`}, by a route of ${holder}`,
+  ),
+  auth_refused: row(
+    { service: 'text', target: 'text', problem: 'text' },
+    ({ service, target, problem }) => `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
+  ),
   addresses_used_up: row(
     { range: 'text' },
     ({ range }) => `all virtual addresses of ${range} are in use, so the name of this service does not resolve`,

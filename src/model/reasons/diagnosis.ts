@@ -59,6 +59,15 @@ export const diagnosisReasons = {
     { path: 'text', ca: 'text' },
     ({ path, ca }) => `${path} lacks the CA ${ca}, which signs for the cluster: a controller here cannot sign`,
   ),
+  // Routes.
+  ingress_unreachable: row(
+    { node: 'text', address: 'text', problem: 'text' },
+    ({ node, address, problem }) => `could not reach the Caddy of node ${node} at ${address}: ${problem}`,
+  ),
+  route_failed: row(
+    { node: 'text', host: 'text', path: 'text', service: 'text', problem: 'text' },
+    ({ node, host, path, problem }) => `could not fetch ${host}${path} through node ${node}: ${problem}`,
+  ),
   // The machine.
   clock_differs: row(
     { by: 'text', direction: 'text' },

@@ -85,6 +85,7 @@ export const nodeReasons = {
   sidecar_problem: row({ service: 'text', problem: 'text' }, ({ service, problem }) => `${service}: ${problem}`),
   // Its routes.
   caddy_off: row({}, () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent'),
+  caddy_too_old: row({}, () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it'),
   https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
   https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),
   https_expired: row({ host: 'text', expired_at: 'text' }, ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`),

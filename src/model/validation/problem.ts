@@ -18,6 +18,9 @@ export interface Problem {
   nearest?: string;
 }
 
+/** Notes a broken rule. */
+export type Refuse = (path: string, found: unknown, rule: string, message: string) => void;
+
 /** A field that is not in the schema. */
 export interface UnknownField {
   path: string;
@@ -100,6 +103,7 @@ function oneOf(schema: Schema): string {
 
 const formats: Record<string, string> = {
   ip: 'must be an IPv4 or IPv6 address, without port or zone',
+  'ip-range': 'must be an IP address, or a network such as 10.0.0.0/8',
   'date-time': 'must be a date and time of RFC 3339 with zone, such as 2026-12-01T08:30:00Z',
 };
 

@@ -6,7 +6,8 @@ import { calledProtocolOf, containerOptionsOf, extraPortsOf, hasEveryPort, healt
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
-import { childPath, type Problem, show } from './problem.ts';
+import { childPath, type Problem, type Refuse, show } from './problem.ts';
+import { checkRouteOptions } from './route-options.ts';
 import { isNetworkFile } from '#model/joins.ts';
 import { isRuntimePath, normalizePath } from '#model/path.ts';
 
@@ -14,8 +15,6 @@ import { isRuntimePath, normalizePath } from '#model/path.ts';
 export const reservedService = 'ingress';
 /** People, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
 export const peopleCaller = 'port-forward';
-
-type Refuse = (path: string, found: unknown, rule: string, message: string) => void;
 
 /** Rules that a record breaks although its schema accepts it. */
 export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
@@ -59,6 +58,7 @@ function checkService(service: Service, refuse: Refuse): void {
   checkHealth(service, refuse);
   checkRoutes(service, refuse);
   checkTls(service, refuse);
+  checkRouteOptions(service, refuse);
   checkUpstreams(service, refuse);
   for (const [at, text] of (service.placement?.constraints ?? []).entries()) {
     if (parseConstraint(text)) continue;

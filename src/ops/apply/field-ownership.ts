@@ -24,6 +24,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     service_range: 'kept',
     mesh_access: 'kept',
     acme: 'kept',
+    ingress: 'kept',
     timings: 'kept',
   },
   node: {
@@ -42,6 +43,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     capacity: 'kept',
     conditions: 'agent',
     ingress_revision: 'agent',
+    caddy: 'agent',
     drivers: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',

@@ -17,7 +17,7 @@ import {
 } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Service, Volume } from '#model/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceStatus, Volume } from '#model/generated.ts';
 import { explain } from '#model/reasons.ts';
 import { adviceOn, nextStep } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
@@ -47,6 +47,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   for (const change of services) await remarkData(context, change);
   await remarkShared(context, changes, services);
   await remarkRoutes(context, changes, services);
+  for (const change of changed('cluster')) await checkProxyProtocol(context, change);
   const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const policies = changed('policy');
   const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
@@ -183,13 +184,31 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
   }
   for (const { manifest, record } of changes) {
     const { key, kind } = manifest;
-    const created = { key, modRevision: 0, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
-    if (kind === 'service') entries.set(key, { ...(entries.get(key) ?? created), record: record as Service });
+    const created = { key, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
+    if (kind === 'service')
+      entries.set(key, { ...(entries.get(key) ?? created), modRevision: Number.MAX_SAFE_INTEGER, record: record as Service });
   }
-  for (const conflict of settleRoutes(entries.values()).conflicts) {
+  const statuses = new Map<string, Entry<ServiceStatus>>();
+  for (const found of await listKind(context, 'service-status'))
+    if (found.ok) statuses.set(idsOfFound(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
+  for (const conflict of settleRoutes([...entries.values()], statuses).conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
-    const advice = adviceOn('route_conflict', { edit: editCommand('service', conflict.claim.service) });
+    const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+  }
+}
+
+/** Throws if the change turns on the PROXY protocol, and the Caddy of an ingress node lacks it. */
+async function checkProxyProtocol(context: OpContext, { base, record }: Change): Promise<void> {
+  const [before, after] = [base, record].map((meta) => (meta as ClusterMeta | undefined)?.ingress?.proxy_protocol);
+  if (before || !after) return;
+  for (const found of await listKind(context, 'node')) {
+    const node = entryOf(found)?.record as Node | undefined;
+    if (node?.caddy?.features.includes('proxy_protocol') !== false) continue;
+    throw new PhotonError('invalid_record', `$.ingress.proxy_protocol: the Caddy of node ${node.node_id} lacks the PROXY protocol`, {
+      where: 'cluster',
+      next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
+    });
   }
 }
 

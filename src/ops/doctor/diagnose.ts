@@ -4,13 +4,15 @@ import { PhotonError } from '#model/errors.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import { editCommand } from '#model/reasons/commands.ts';
-import { diagnose, type Topic, topics } from '#plan/doctor/doctor.ts';
+import { diagnose, type Topic, topics, usualTopics } from '#plan/doctor/doctor.ts';
 import type { DoctorFacts, StoreFacts } from '#plan/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/doctor/finding.ts';
+import type { IngressFacts } from '#plan/doctor/ingress.ts';
 import { formatOf } from '#plan/store/store-trust.ts';
 import type { OpContext } from '#ops/context.ts';
 import { idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { inspectStore } from './inspect.ts';
+import { type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from './known.ts';
 
 /** What a caller has read on its own machine. */
@@ -22,11 +24,12 @@ const noMachine: LocalFacts = {
 };
 
 /**
- * Runs the checks of the topics, or all. `local` is no input, because only the process itself can read it; without it, the machine is
- * reported as not checked. Throws `invalid_argument` for an unknown topic; an error of the store becomes a finding.
+ * Runs the checks of the topics, or the usual ones. `local` and `fetchRoute` are no input, because only the process itself has them;
+ * without them, the machine and the routes are reported as not checked.
+ * Throws `invalid_argument` for an unknown topic; an error of the store becomes a finding.
  */
 export async function diagnoseCluster(
-  context: OpContext & { local?: LocalFacts },
+  context: OpContext & { local?: LocalFacts; fetchRoute?: FetchRoute },
   { topics: requested = [] }: { topics?: readonly Topic[] },
 ): Promise<Finding[]> {
   const unknown = requested.find((topic) => !topics.includes(topic));
@@ -34,7 +37,14 @@ export async function diagnoseCluster(
     throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, { expected: `one of ${topics.join(', ')}` });
   const { isOwn, ...machine } = context.local ?? noMachine;
   const store = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
-  return diagnose({ nowMs: context.clock.now(), ...machine, store: { ...store, isOwn } }, requested.length === 0 ? topics : requested);
+  const ingress = requested.includes('ingress') && { ingress: await gatherIngress(context, store.nodes, context.fetchRoute) };
+  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, store: { ...store, isOwn } };
+  return diagnose(facts, requested.length === 0 ? usualTopics : requested);
+}
+
+async function gatherIngress(context: OpContext, nodes: StoreFacts['nodes'], fetchRoute?: FetchRoute): Promise<Known<IngressFacts[]>> {
+  if (!fetchRoute) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor ingress' };
+  return isKnown(nodes) ? known(() => fetchRoutes(context, nodes.value, fetchRoute)) : nodes;
 }
 
 /** Reads each kind separately, because nodes and operators have different permissions. `nodeId`: the node of the caller's machine. */

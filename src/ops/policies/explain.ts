@@ -2,7 +2,7 @@
 import { targetSpecOf } from '#model/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort, meshModeOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/generated.ts';
+import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
@@ -51,16 +51,19 @@ export async function explainPolicy(
   input: { source: string; target: string },
 ): Promise<AccessExplanation | CallExplanation> {
   const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
-  const [meta, found, policies] = await Promise.all([
+  const [meta, found, derived, policies] = await Promise.all([
     readMeta(context),
     readOne(context, 'service', [target]),
+    readOne(context, 'call-target', [target]),
     listKind(context, 'policy'),
   ]);
   const warnings = found ? [] : [await unknownService(context, target)];
   const isService = ![anyService, peopleCaller, reservedService].includes(source);
   const calling = isService ? await readOne(context, 'service', [source]) : undefined;
   if (isService && !calling) warnings.push(await unknownService(context, source));
-  const targetService: PolicyTarget = found && (found.ok ? targetSpecOf(found.entry.record as Service) : 'unknown');
+  // Only the controller knows whether a route asks the target for authentication.
+  const routed = derived?.ok && (derived.entry.record as CallTarget).spec?.has_routes && { has_routes: true };
+  const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record as Service), ...routed } : 'unknown');
   const { environment } = meta;
   const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
   const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };

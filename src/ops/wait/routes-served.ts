@@ -4,6 +4,8 @@
 import type { KeyValue } from '#platform/ports.ts';
 import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { IngressTable, Node } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
 import { type Claim, describeConflict, ingressRole, settleRoutes } from '#plan/cluster/ingress.ts';
@@ -15,7 +17,7 @@ import type { Progress } from './rollout-progress.ts';
 
 /** The store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
-  return (['service', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
+  return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
 }
 
 /** Adds the state of a service's routes to the progress of its instances. Each record is parsed once. */
@@ -30,13 +32,20 @@ export function routeChecker(clusterId: string): (mirror: Mirror, service: strin
     const [own] = read('service', mirror.get(keyOf(clusterId, 'service', service)));
     if (!own?.record.routes?.length) return progress;
     const services = [...mirror.entries(prefixOf(clusterId, 'service'))].flatMap((kv) => read('service', kv));
-    const { claims, conflicts } = settleRoutes(services);
+    const prefix = prefixOf(clusterId, 'service-status');
+    const statuses = new Map(
+      [...mirror.entries(prefix)].flatMap((kv) => read('service-status', kv).map((one) => [kv.key.slice(prefix.length), one] as const)),
+    );
+    const { claims, conflicts } = settleRoutes(services, statuses);
     const conflict = conflicts.find(({ claim }) => claim.service === service);
     if (conflict) {
-      const advice = adviceOn('route_conflict', { edit: editCommand('service', service) });
+      const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', service) });
       return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, advice };
     }
     if (progress.state !== 'done') return progress;
+    // A policy may follow its service.
+    const refused = statuses.get(service)?.record.conditions.find(({ reason }) => reason === 'auth_refused');
+    if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
     const ingress = [...mirror.entries(prefixOf(clusterId, 'ingress'))].flatMap((kv) => {
       const node = kv.key.slice(prefixOf(clusterId, 'ingress').length);
       const lives = mirror.get(keyOf(clusterId, 'liveness', node)) !== undefined;
@@ -72,11 +81,11 @@ function missingRoute(
     };
   for (const { node, table } of ingress) {
     const problem = node.conditions?.find(({ reason }) => problems.has(reason));
-    const served = ({ host, path, service }: Claim): boolean =>
+    const served = ({ host, options, path, service }: Claim): boolean =>
       node.ingress_revision === table.revision &&
       // If another process uses the port of a route, Caddy still loads the table but answers 503 for this route.
       problem?.reason !== 'port_taken' &&
-      table.routes.some((route) => route.host === host && route.path === path && route.service === service);
+      table.routes.some((route) => route.host === host && route.path === path && route.service === service && isInEffect(route, options));
     const claim = claims.find((one) => !served(one));
     if (!claim) continue;
     return {
@@ -85,4 +94,8 @@ function missingRoute(
     };
   }
   return undefined;
+}
+
+function isInEffect(route: TableRoute, options: RouteOptions): boolean {
+  return sameJson(routeOptionsOf(route), options) && (!route.forward_auth || route.auth_addr !== undefined);
 }

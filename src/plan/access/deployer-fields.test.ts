@@ -40,6 +40,10 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s job.parallelism job.retries job.deadline_s
       job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s
+      routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
+      routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
+      routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
+      routes.max_body_bytes routes.sticky routes.unavailable_page
       stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {

@@ -7,6 +7,7 @@ import type { CallTarget, Service } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import { reservedService } from '#model/validation/rules.ts';
+import { publishedAuth } from './forward-auth.ts';
 import type { ClusterAction } from './state/actions.ts';
 import { indexInvalid, type InvalidIndex } from './state/invalid-records.ts';
 import type { ClusterTables } from './state/snapshot.ts';
@@ -17,25 +18,27 @@ const matching = new WeakMap<Entry<Service>, Entry<CallTarget>>();
 /** One write for each record that differs from its service. */
 export function planCallTargets(tables: ClusterTables): ClusterAction[] {
   const invalid = indexInvalid(tables.invalid);
-  const names = new Set<string>();
+  const asked = new Set(publishedAuth(tables).map(({ auth }) => auth.service));
+  const names = new Set(asked);
   for (const [name, entry] of tables.services)
     if (!matching.has(entry) || matching.get(entry) !== tables.targets.get(name)) names.add(name);
   for (const table of [tables.targets, tables.instances, invalid.services, invalid.targets])
     for (const name of table.keys()) if (!tables.services.has(name)) names.add(name);
   names.delete(reservedService);
-  return [...names].sort().flatMap((name) => planTarget(tables, invalid, name));
+  return [...names].sort().flatMap((name) => planTarget(tables, invalid, name, asked.has(name)));
 }
 
-function planTarget(tables: ClusterTables, invalid: InvalidIndex, name: string): ClusterAction[] {
+/** `isAsked`: a route has it in `forward_auth`. */
+function planTarget(tables: ClusterTables, invalid: InvalidIndex, name: string, isAsked: boolean): ClusterAction[] {
   const [service, current, broken] = [tables.services.get(name), tables.targets.get(name), invalid.targets.get(name)];
   const isInvalid = invalid.services.has(name);
   const remains = isInvalid || tables.instances.has(name) || tables.assignments.has(name) || invalid.partsOf.has(name);
   // Sidecars remember the content of a record that became invalid, and nothing here can replace it.
   if (!service && remains && (current?.record.spec || broken)) return [];
   const bare = remains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
-  const record = service ? { service: name, spec: targetSpecOf(service.record) } : bare;
+  const record = service ? { service: name, spec: { ...targetSpecOf(service.record), ...(isAsked && { has_routes: true }) } } : bare;
   if (current && sameJson(current.record, record)) {
-    if (service) matching.set(service, current);
+    if (service && !isAsked) matching.set(service, current);
     return [];
   }
   const key = keyOf(tables.clusterId, 'call-target', name);

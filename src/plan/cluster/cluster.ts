@@ -136,6 +136,7 @@ function planOne(context: PlanContext, ingress: IngressPlan, name: string): Serv
     return undefined;
   }
   if (entry) report.conditions.push(...unknownFieldConditions(entry), ...cycleConditions(context, name));
+  if (entry) report.hosts = ingress.hostsOf(entry.record);
   report.conditions.push(...(ingress.conflicts.get(name) ?? []), ...sharedConditions(context, name));
   reportStatus(context, name, entry?.modRevision ?? broken?.modRevision ?? 0, report);
   return report;

@@ -1,12 +1,13 @@
 // Routes: which service has which host and path, and what each ingress node serves.
-// Guarantees: if two services claim the same host and path, the older one keeps it and the other one gets a condition. The most specific
-// route comes first. A route and its local port are published in one transaction, and the port stays until no published table uses it. A
+// Guarantees: a host name belongs to one stack. If two of its services claim the same path, the older one keeps it and the other one gets a
+// condition. The most specific route comes first.
+// A route and its local port are published in one transaction, and the port stays until no published table uses it. A
 // broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
 import { type CalledPort, calledName, parseCalledName } from '#model/address.ts';
 import { appAddrOf } from '#model/defaults.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
-import type { Assignment, IngressTable, Node, Service } from '#model/generated.ts';
+import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/generated.ts';
 import { explain, type Explained } from '#model/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from './state/actions.ts';
@@ -14,6 +15,9 @@ import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { sameJson } from '#model/json.ts';
+import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
+import { authPortOf, authRefusal } from './forward-auth.ts';
+import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
 import type { NodeView } from './nodes/node-health.ts';
 import type { ReportedCondition } from './status.ts';
 
@@ -24,12 +28,17 @@ export interface Claim extends CalledPort {
   host: string;
   path: string;
   createdRevision: number;
+  options: RouteOptions;
+  /** The service of `forward_auth`, if the route may ask it. */
+  auth?: CalledPort;
 }
 
 /** A route that a service claims and another service has. */
 export interface RouteConflict {
   claim: Claim;
   holder: string;
+  /** Set if the host name belongs to another stack. */
+  owner?: HostOwner;
   /** Index in `routes` of the service. */
   at: number;
   /** Of the service's record. */
@@ -40,6 +49,8 @@ export interface RouteConflict {
 export interface IngressPlan {
   /** Conditions of services whose routes belong to other services. */
   conflicts: ReadonlyMap<string, ReportedCondition[]>;
+  /** The host names that a valid service has. */
+  hostsOf(service: Service): NonNullable<ServiceStatus['hosts']>;
   /** Whether an ingress node may still route requests to the service. */
   isRouted(service: string): boolean;
 }
@@ -47,7 +58,7 @@ export interface IngressPlan {
 /** Plans the table of routes of each ingress node, and returns the conflicts between services. */
 export function planIngress(context: PlanContext): IngressPlan {
   const conflicts = new Map<string, ReportedCondition[]>();
-  const claims = settleClaims(context, conflicts);
+  const { claims, hostsOf } = settleClaims(context, conflicts);
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
@@ -60,14 +71,16 @@ export function planIngress(context: PlanContext): IngressPlan {
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
-  return { conflicts, isRouted: (service) => routed.has(service) };
+  return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
 }
 
-/** Gives each host and path to the oldest service that claims it. `published`: claims of services with unreadable records. */
+/** Gives each path to the oldest service of the host's stack that claims it. `published`: claims of services with unreadable records. */
 export function settleRoutes(
-  services: Iterable<Entry<Service>>,
+  services: readonly Entry<Service>[],
+  statuses: Statuses,
   published: readonly Claim[] = [],
-): { claims: Claim[]; conflicts: RouteConflict[] } {
+): Pick<IngressPlan, 'hostsOf'> & { claims: Claim[]; conflicts: RouteConflict[] } {
+  const rivalOf = settleHosts(services, statuses);
   const claims = new Map<string, Claim>();
   const conflicts: RouteConflict[] = [];
   const all: { claim: Claim; at: number; key: string }[] = [];
@@ -75,8 +88,10 @@ export function settleRoutes(
     for (const [at, route] of (entry.record.routes ?? []).entries()) {
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
-      const claim = { host, path, ...called, createdRevision: entry.createRevision };
-      all.push({ claim, at, key: entry.key });
+      const claim = { host, path, ...called, createdRevision: entry.createRevision, options: routeOptionsOf(route) };
+      const owner = rivalOf(host, entry.record.stack);
+      if (owner) conflicts.push({ claim, holder: owner.service, owner, at, key: entry.key });
+      else all.push({ claim, at, key: entry.key });
     }
   }
   for (const claim of published) all.push({ claim, at: 0, key: '' });
@@ -91,7 +106,11 @@ export function settleRoutes(
     if (!holder) claims.set(name, claim);
     else if (key !== '' && holder.service !== claim.service) conflicts.push({ claim, holder: holder.service, at, key });
   }
-  return { claims: [...claims.values()], conflicts };
+  const hostsOf: IngressPlan['hostsOf'] = ({ routes = [], stack }) => ({
+    ...(stack !== undefined && { stack }),
+    names: [...new Set(routes.map(({ host }) => host))].filter((host) => !rivalOf(host, stack)),
+  });
+  return { claims: [...claims.values()], conflicts, hostsOf };
 }
 
 /** The sentence for two services that claim one route. */
@@ -99,32 +118,53 @@ export function describeConflict(conflict: RouteConflict): string {
   return explainConflict(conflict).message;
 }
 
-function explainConflict({ claim: { host, path, service }, holder }: RouteConflict): Explained {
+function explainConflict({ claim: { host, path, service }, holder, owner }: RouteConflict): Explained {
+  if (owner) return explain('host_taken', { host, service, holder, owned: owner.host, stack: owner.stack });
   return explain('route_conflict', { host, path, service, holder });
 }
 
 /** The service of each host and path, in the order of the table. */
-function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): Claim[] {
-  const { claims, conflicts } = settleRoutes(context.snapshot.tables.services.values(), publishedOfBroken(context));
-  for (const conflict of conflicts) {
+function settleClaims(context: PlanContext, reported: Map<string, ReportedCondition[]>): ReturnType<typeof settleRoutes> {
+  const { tables } = context.snapshot;
+  const settled = settleRoutes([...tables.services.values()], tables.statuses, publishedOfBroken(context));
+  const report = (service: string, condition: ReportedCondition): void =>
+    void reported.set(service, [...(reported.get(service) ?? []), condition]);
+  for (const conflict of settled.conflicts) {
     const { at, claim, key } = conflict;
-    const condition = { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` };
-    reported.set(claim.service, [...(reported.get(claim.service) ?? []), condition]);
+    report(claim.service, { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` });
   }
-  return claims.sort(bySpecificity);
+  for (const claim of settled.claims.sort(bySpecificity)) {
+    const {
+      options: { forward_auth: auth },
+      service,
+    } = claim;
+    const refusal = auth && authRefusal(tables, service, auth);
+    if (auth && !refusal) claim.auth = authPortOf(auth);
+    if (refusal && !reported.get(service)?.some(({ message }) => message === refusal.message))
+      report(service, { type: 'auth_refused', ...refusal, key: context.key('service', service) });
+  }
+  return settled;
 }
 
 function publishedOfBroken(context: PlanContext): Claim[] {
   if (context.invalid.services.size === 0) return [];
   const found = new Map<string, Claim>();
   for (const { record } of context.snapshot.tables.ingress.values()) {
-    for (const { host, path, port, service, created_revision } of record.routes) {
+    for (const route of record.routes) {
+      const { host, path, port, service, created_revision } = route;
       if (!context.invalid.services.has(service)) continue;
       const name = `${host} ${path}`;
       const other = found.get(name);
       // The table of an unreachable node may be old: the service that was created later had the route last.
       if (other && (other.createdRevision - created_revision || compare(other.service, service)) >= 0) continue;
-      found.set(name, { host, path, service, ...(port !== undefined && { port }), createdRevision: created_revision });
+      found.set(name, {
+        host,
+        path,
+        service,
+        ...(port !== undefined && { port }),
+        createdRevision: created_revision,
+        options: routeOptionsOf(route),
+      });
     }
   }
   return [...found.values()];
@@ -184,6 +224,7 @@ function publish(
   const assignmentKey = context.key('assignment', node.id, reservedService, id);
   const before = tables.assignments.get(reservedService)?.get(assignmentKey);
   const leading = new Set((table?.record.routes ?? []).map(calledName));
+  for (const { auth_addr: asked, forward_auth: auth } of table?.record.routes ?? []) if (auth && asked) leading.add(calledName(auth));
   if (context.invalid.ingress.has(node.id)) {
     // The agent still serves the last table that it could read.
     for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
@@ -194,20 +235,34 @@ function publish(
     }
   }
   if (isBehind(context, node)) for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
-  const called = [...new Set([...claims.map(calledName), ...leading])].sort();
+  const called = [
+    ...new Set([...claims.map(calledName), ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])), ...leading]),
+  ].sort();
   // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
   const assignment = called.length === 0 && !before ? undefined : meshOnly(context, node, id, called, before);
   const addr = appAddrOf(record);
+  const binds = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
+  const addressOf = (target: CalledPort | undefined): string | undefined => {
+    const bind = target && binds.get(calledName(target));
+    return bind === undefined ? undefined : `${addr.includes(':') ? `[${addr}]` : addr}:${bind}`;
+  };
   const routes = claims.flatMap((claim) => {
-    const bind = assignment?.mesh.upstreams?.find((upstream) => calledName(upstream) === calledName(claim))?.bind;
-    return bind === undefined ? [] : [routeOf(tables.clusterId, claim, addr, bind)];
+    const upstream = addressOf(claim);
+    return upstream === undefined ? [] : [routeOf(tables.clusterId, claim, upstream, addressOf(claim.auth))];
   });
+  const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
   if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
   const writes: RecordWrite[] = [];
-  if (!table || !sameJson(table.record.routes, routes) || !sameJson(table.record.https, https)) {
-    const { https: _previous, ...kept } = table?.record ?? {};
+  if (
+    !table ||
+    !sameJson(table.record.routes, routes) ||
+    !sameJson(table.record.https, https) ||
+    !sameJson(table.record.proxies, proxies)
+  ) {
+    const { https: _previous, proxies: _proxies, ...kept } = table?.record ?? {};
     const next: IngressTable = {
       ...kept,
+      ...(proxies && { proxies }),
       // The replacement of an unreadable table needs a higher revision than the agent has applied.
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
       listen: table?.record.listen ?? [],
@@ -253,16 +308,18 @@ function meshOnly(
   };
 }
 
-function routeOf(clusterId: string, claim: Claim, addr: string, bind: number): IngressTable['routes'][number] {
-  const { host, path, port, service, createdRevision } = claim;
+function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
+  const { host, options, path, port, service, createdRevision } = claim;
   return {
     id: `pc-${sha256Hex(`${clusterId} ${host} ${path}`).slice(0, 16)}`,
     host,
     path,
     service,
     ...(port !== undefined && { port }),
-    upstream_addr: `${addr.includes(':') ? `[${addr}]` : addr}:${bind}`,
+    upstream_addr: upstream,
     created_revision: createdRevision,
+    ...options,
+    ...(auth !== undefined && { auth_addr: auth }),
   };
 }
 

@@ -24,6 +24,8 @@ export interface ServiceReport {
   conditions: ReportedCondition[];
   /** When the next scheduled run of a job starts. */
   nextRunAt?: string;
+  /** Absent: unknown, so the service keeps its host names. */
+  hosts?: NonNullable<ServiceStatus['hosts']>;
 }
 
 /** A part of a service that waits, as in its status. */
@@ -34,6 +36,7 @@ export function reportStatus(context: PlanContext, name: string, observed: numbe
   const key = context.key('service-status', name);
   const before = context.snapshot.tables.statuses.get(name);
   const since = timestamp(context.snapshot.nowMs);
+  const hosts = report.hosts ?? before?.record.hosts;
   const status: ServiceStatus = {
     ...unknownFieldsOf(before),
     observed_mod_revision: observed,
@@ -51,6 +54,7 @@ export function reportStatus(context: PlanContext, name: string, observed: numbe
     ...(report.rollout && { rollout: report.rollout }),
     ...(report.imageDigest !== undefined && { image_digest: report.imageDigest }),
     ...(report.nextRunAt !== undefined && { next_run_at: report.nextRunAt }),
+    ...(hosts?.names.length && { hosts }),
   };
   if (before && sameJson(before.record, status)) return;
   const broken = context.snapshot.tables.invalid.get(key);
@@ -91,6 +95,7 @@ const ownFields: ReadonlySet<string> = new Set([
   'rollout',
   'image_digest',
   'next_run_at',
+  'hosts',
 ]);
 
 /** Fields of a status that another version wrote: they stay. */

@@ -8,17 +8,21 @@ import { checkSecrets } from './key-files.ts';
 import { checkFindings, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
+import { checkIngress } from './ingress.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkBackups, checkStore } from './store.ts';
 
-export const topics = ['cert', 'store', 'machine'] as const;
+/** They send no request to an app. */
+export const usualTopics = ['cert', 'store', 'machine'] as const;
+export const topics = [...usualTopics, 'ingress'] as const;
 export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,
   store: ({ nowMs, store }) => [...checkStore(store), ...checkBackups(store, nowMs)],
   machine: checkHost,
+  ingress: ({ ingress }) => (ingress ? checkIngress(ingress) : []),
 };
 
 /** Replaces the checks for which a node has no rights. */
@@ -32,12 +36,7 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
   const { agent, store } = facts;
   const broken = store.broken.map((key) => warn(reasonOf('record_skipped', { key })));
   return [
-    ...checkFindings(
-      'agent',
-      troublesOf(agent, () => []),
-      0,
-      '',
-    ),
+    ...checkFindings('agent', asked.every((topic) => topic === 'ingress') ? [] : troublesOf(agent, () => []), 0, ''),
     ...checkFindings('records', broken, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
     ...checkFindings('cluster', store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [], 0, ''),

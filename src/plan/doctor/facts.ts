@@ -12,6 +12,7 @@ import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/node-share.ts';
 import type { Known } from './finding.ts';
+import type { IngressFacts } from './ingress.ts';
 
 /** Everything that `diagnose` reads. */
 export interface DoctorFacts {
@@ -20,6 +21,8 @@ export interface DoctorFacts {
   /** Absent if this machine has no CA directory. */
   authorities?: Known<DirectoryFacts>;
   store: StoreFacts;
+  /** Absent if the routes were not fetched. */
+  ingress?: Known<readonly IngressFacts[]>;
 }
 
 /** A file that holds a key, or a directory above one. */

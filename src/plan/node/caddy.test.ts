@@ -57,3 +57,11 @@ test('an external Caddy keeps its own settings for certificates', () => {
   const [write] = planCaddy(serving({ mode: 'external', listen: secure, running: { known: true, value: theirs } })).actions;
   assert.equal(write?.kind === 'put_routes' && write.path, 'apps/http/servers/photoncloud');
 });
+
+test('a request that a trusted proxy received over HTTPS is not redirected', () => {
+  const { routes } = desiredServer({ ...table, proxies: { trusted_proxies: ['192.0.2.1'] } }, { listen: secure }, []);
+  assert.partialDeepStrictEqual(
+    routes.find((route) => JSON.stringify(route).includes('Location')),
+    { match: [{ not: [{ remote_ip: { ranges: ['192.0.2.1'] }, header: { 'X-Forwarded-Proto': ['https'] } }] }] },
+  );
+});

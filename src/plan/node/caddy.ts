@@ -2,11 +2,13 @@
 // Guarantees: in an external Caddy, only the server `photoncloud` is written. Its last route answers all other requests with 404. Each plan
 // has at most one write, and none if Caddy is unreachable or already has the desired routes. Routes to a new port wait until the sidecar
 // listens there, but 10 s at most. A managed Caddy gets its routes and the configured ACME server in one write, so no other CA learns the
-// host names. An app gets only paths below the prefix of its route.
+// host names.
 import { explain } from '#model/reasons.ts';
 import type { Steps } from './local-instances.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { IngressTable } from '#model/generated.ts';
+import { noRoute, routeErrorHeader } from '#model/route-options.ts';
+import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from './snapshot.ts';
@@ -19,7 +21,7 @@ const sidecarPatienceMs = 10_000;
 
 const catchAll = {
   '@id': 'photoncloud-catch-all',
-  handle: [{ handler: 'static_response', status_code: 404, body: 'no such route\n' }],
+  handle: [{ handler: 'static_response', status_code: 404, headers: { [routeErrorHeader]: [noRoute] }, body: 'no such route\n' }],
 };
 
 /** Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. */
@@ -28,34 +30,7 @@ function pathMatcher(path: string): { path: string[] } | object {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
-const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
-const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;
-/** A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded once. */
-const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
-const verdict = '{photoncloud.path}';
-
-/**
- * Refuses requests that an app may understand as outside of the prefix. Caddy matches the decoded and cleaned path, but sends the original
- * one: `/admin/../public` matches `/public`.
- */
-function pathGuard(path: string): object[] {
-  if (path === '/') return [];
-  const prefix = path.replace(/[.+]/g, '\\$&') + (path.endsWith('/') ? '' : '[/? ]');
-  const mappings = [
-    { input_regexp: `(?is)^[^ ]* .*${parentSegment}`, outputs: ['outside'] },
-    { input_regexp: `(?i)^${prefix}`, outputs: ['inside'] },
-  ];
-  const refusal = { handler: 'static_response', status_code: 400, body: 'the path may lead outside of its route\n' };
-  return [
-    // The matcher `vars_regexp` would expand placeholders that a client sends.
-    { handler: 'map', source: '{http.request.uri} {http.request.uri.path}', destinations: [verdict], mappings },
-    { handler: 'subroute', routes: [{ match: [{ not: [{ vars: { [verdict]: ['inside'] } }] }], handle: [refusal] }] },
-  ];
-}
-
-const unavailable = { handler: 'static_response', status_code: 503, body: 'the port of this route is in use by another process\n' };
-
-type Serving = Pick<CaddySnapshot, 'files' | 'listen'>;
+type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen'>;
 
 /** Where Caddy listens. Without a route it leaves its ports to apps. */
 export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
@@ -69,17 +44,15 @@ export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'list
  */
 export function desiredServer(table: IngressTable, caddy: Serving, taken: readonly string[]): CaddyServer {
   const listen = addressesOf(table, caddy);
+  const handlersOf = routeHandlers(table, caddy, taken);
   const routes = table.routes.map((route) => ({
     '@id': `photoncloud-${route.id}`,
     match: [{ host: [route.host], ...pathMatcher(route.path) }],
-    handle: [
-      ...pathGuard(route.path),
-      taken.includes(route.upstream_addr) ? unavailable : { handler: 'reverse_proxy', upstreams: [{ dial: route.upstream_addr }] },
-    ],
+    handle: handlersOf(route),
     terminal: true,
   }));
   const https = httpsServer(table, caddy, listen);
-  return { listen, ...https, routes: [...https.routes, ...routes, catchAll] };
+  return { listen, ...https, ...proxySettings(table, caddy), routes: [...https.routes, ...routes, catchAll] };
 }
 
 function at(value: unknown, path: string): unknown {
@@ -132,7 +105,8 @@ function isAheadOfSidecar({ assignments, mesh }: NodeSnapshot, table: IngressTab
   const file = mesh.files.get(reservedService) ?? '';
   const open = mesh.served.get(reservedService)?.configDigest === sha256Hex(file) ? file : '';
   const stands = JSON.stringify(running) ?? '';
-  return table.routes.some(({ upstream_addr: to }) => !stands.includes(`"${to}"`) && !open.includes(`"${to}"`));
+  const addresses = table.routes.flatMap(({ auth_addr: auth, upstream_addr: to }) => (auth === undefined ? [to] : [to, auth]));
+  return addresses.some((to) => !stands.includes(`"${to}"`) && !open.includes(`"${to}"`));
 }
 
 /** The next step towards the desired routes of this node. */

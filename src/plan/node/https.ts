@@ -4,6 +4,7 @@
 import { sha256Hex } from '#model/digest.ts';
 import type { IngressTable } from '#model/generated.ts';
 import { installPorts } from '#model/installation.ts';
+import { proxiedHttps } from './route-handlers.ts';
 import { hostPort } from './service-addresses.ts';
 import type { CaddyServer, CaddySnapshot } from './snapshot.ts';
 
@@ -56,7 +57,9 @@ function redirectRoutes(table: IngressTable, { files }: Serving): object[] {
   const isStored = files && {
     match: [{ file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } }],
   };
-  return [{ match: [{ protocol: 'http', host }], handle: [{ handler: 'subroute', routes: [{ ...isStored, handle: [toHttps] }] }] }];
+  // A load balancer that ends TLS would get the same redirect forever.
+  const isPlain = { protocol: 'http', host, ...(table.proxies && { not: proxiedHttps(table) }) };
+  return [{ match: [isPlain], handle: [{ handler: 'subroute', routes: [{ ...isStored, handle: [toHttps] }] }] }];
 }
 
 /** The fields of the server that depend on HTTPS. Its `routes` come before those of services. */

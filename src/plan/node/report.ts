@@ -45,7 +45,7 @@ import {
   type NodeSnapshot,
   type TaskEnd,
 } from './snapshot.ts';
-import { appliedRevision } from './caddy.ts';
+import { addressesOf, appliedRevision } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
 import { filterProblem, isFilterBroken } from './packet-filter/packet-filter.ts';
@@ -272,6 +272,7 @@ export const agentConditions = [
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
+  'caddy_too_old',
   'sidecar_down',
   'identity_lost',
   'certificate_failed',
@@ -323,6 +324,9 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     const reason = readReason(blocked.reason, blocked.details);
     if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') add(reason.code, reason);
   }
+  const { features, running, table } = snapshot.caddy;
+  if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
+    add('caddy_too_old', reasonOf('caddy_too_old'));
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.
@@ -368,6 +372,7 @@ export function nodeReport(
   const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, mostConditions);
   const moved = movedAddress(facts.address);
   const applied = appliedNow(snapshot, before.ingress_revision);
+  const caddy = caddyNow(snapshot.caddy, before.caddy);
   const trusted = trustedHere(snapshot) ?? before.trusted_cas;
   const next: NodeReport = {
     last_heartbeat: before.last_heartbeat ?? since,
@@ -379,6 +384,7 @@ export function nodeReport(
     policy: snapshot.policy,
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),
+    ...(caddy && { caddy }),
     ...facts.volumes,
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
@@ -392,4 +398,9 @@ function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number 
   const { running, table } = snapshot.caddy;
   if (!running.known && table) return before;
   return appliedRevision(snapshot) ?? (table ? before : undefined);
+}
+
+function caddyNow(caddy: NodeSnapshot['caddy'], before: NodeReport['caddy']): NodeReport['caddy'] {
+  if (!caddy.table || caddy.mode === 'off') return undefined;
+  return caddy.running.known ? { listen: addressesOf(caddy.table, caddy).slice(0, 16), features: [...(caddy.features ?? [])] } : before;
 }

@@ -3,6 +3,7 @@
 import type { ErrorFacts } from '#model/errors.ts';
 import type {
   Assignment,
+  CaddyFeature,
   CertificateAuthorities,
   DriverName,
   Grant,
@@ -253,6 +254,8 @@ export interface CaddySnapshot {
   tableUnknown: boolean;
   /** The whole running configuration. The value is undefined if Caddy has none. */
   running: Observed<unknown>;
+  /** Valid while `running` is known. */
+  features?: readonly CaddyFeature[];
   process: Observed<ProcessView>;
   /** Since when Caddy's routes differ from the desired ones, monotonic ms. */
   behindSinceMs?: number;
@@ -485,6 +488,9 @@ export interface CaddyServer {
   automatic_https: { disable: true } | { disable_redirects: true; skip: string[] };
   protocols?: string[];
   tls_connection_policies?: object[];
+  trusted_proxies?: object;
+  trusted_proxies_strict?: 1;
+  listener_wrappers?: object[];
   routes: object[];
 }
 

@@ -15,6 +15,7 @@ import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from 
 import { gatherAuthorities } from './ca-directory.ts';
 import { known } from '#ops/doctor/known.ts';
 import { servesOneUser } from './machine.ts';
+import { fetchRoute } from './routes.ts';
 import { runTrial } from './trial.ts';
 import { diagnoseCluster } from '#ops/doctor/diagnose.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -32,7 +33,12 @@ export function addDoctorCommand(program: Command, action: Action, env: Environm
   program
     .command('doctor')
     .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
-    .addArgument(new Argument('[topics...]', 'topics to check; all by default').choices(topics))
+    .addArgument(
+      new Argument(
+        '[topics...]',
+        'topics to check; by default all but ingress, which fetches each route through each ingress node',
+      ).choices(topics),
+    )
     .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
     .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
     .action(
@@ -53,7 +59,8 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
       : undefined,
   ]);
   const local = { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
-  const findings = await diagnoseCluster({ ...context, local }, { topics: requested });
+  if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
+  const findings = await diagnoseCluster({ ...context, local, fetchRoute }, { topics: requested });
   printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }

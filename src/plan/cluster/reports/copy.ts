@@ -26,9 +26,22 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
 
 /** The record with the report, except for its address; the same object if nothing changes. `isTaken`: whether a node has this machine id. */
 export function withNodeReport(record: Node, report: NodeReport, isTaken: (machineId: string) => boolean, nowMs: number): Node {
-  const { api_port, capacity, conditions = [], drivers, hostname, images, ingress_revision, machine_id, policy, trusted_cas } = report;
+  const {
+    api_port,
+    caddy,
+    capacity,
+    conditions = [],
+    drivers,
+    hostname,
+    images,
+    ingress_revision,
+    machine_id,
+    policy,
+    trusted_cas,
+  } = report;
   const {
     api_port: _port,
+    caddy: _caddy,
     drivers: _drivers,
     images: _images,
     policy: _policy,
@@ -55,6 +68,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(policy && { policy }),
     ...(api_port !== undefined && { api_port }),
     ...(ingress_revision !== undefined && { ingress_revision }),
+    ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
     ...(trusted_cas && { trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };

@@ -1,0 +1,295 @@
+// The options of routes on real Caddys: Debian's, and a current one. One server here is the app and the service for authentication.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type IncomingHttpHeaders, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { after, before, describe, test } from 'node:test';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
+import type { PhotonError } from '#model/errors.ts';
+import type { CaddyFeature, IngressTable } from '#model/generated.ts';
+import type { TableRoute } from '#model/route-options.ts';
+import { caddyServerPath, desiredServer } from '#plan/node/caddy.ts';
+import type { CaddyAdmin } from '#platform/ports.ts';
+import { createCaddyAdmin } from './caddy.ts';
+
+const hostile = [
+  '{env.HOME}',
+  '{file./etc/passwd}',
+  String.raw`\{env.HOME}`,
+  String.raw`\\{env.HOME\}`,
+  '{{env.HOME}}',
+  '{unknown {system.os}',
+  String.raw`a\}b`,
+  '{"@id":"x"} ${1} $1 \\',
+];
+
+interface Reply {
+  status: number;
+  headers: IncomingHttpHeaders;
+  body: string;
+}
+
+/** The request that reached the app. */
+const seenIn = ({ body }: Reply) => JSON.parse(body) as { url: string; headers: IncomingHttpHeaders; body: string };
+
+/** Retries while Caddy replaces the listener of its admin API, as it does after each write. */
+async function answered<T>(call: () => Promise<T>): Promise<T> {
+  return call().catch((error: unknown) =>
+    (error as PhotonError).code === 'caddy_unreachable' ? waitFor('Caddy', call) : Promise.reject(error),
+  );
+}
+
+function testCaddy(command: () => string, expected: CaddyFeature[]): void {
+  let caddy: RunningCaddy;
+  let admin: CaddyAdmin;
+  let port: number;
+  let upstream: string;
+  const questions: IncomingMessage[] = [];
+  const app = createServer((incoming, response) => {
+    const { headers, url = '' } = incoming;
+    if (url.startsWith('/verify')) {
+      questions.push(incoming);
+      if (headers.cookie === undefined) return void response.writeHead(302, { location: '/login' }).end('log in');
+      return void response.writeHead(200, headers.cookie === 'guest' ? {} : { 'remote-user': headers.cookie }).end();
+    }
+    if (url === '/down') return void response.writeHead(503, { 'x-photoncloud-error': 'no_endpoint' }).end('no instance');
+    if (url === '/busy') return void response.writeHead(503).end('busy');
+    text(incoming).then(
+      (body) => response.writeHead(200, { 'x-app': 'secret', 'x-frame-options': 'app' }).end(JSON.stringify({ url, headers, body })),
+      () => response.destroy(),
+    );
+  });
+  app.on('upgrade', (_request, socket) => {
+    socket.on('error', () => undefined).write('HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
+    socket.pipe(socket);
+  });
+
+  before(async () => {
+    caddy = await startCaddy(command());
+    admin = createCaddyAdmin(caddy.admin);
+    port = await freePort();
+    await once(app.listen(0, '127.0.0.1'), 'listening');
+    upstream = `127.0.0.1:${(app.address() as AddressInfo).port}`;
+  });
+  after(async () => {
+    await caddy.stop();
+    app.close().closeAllConnections();
+  });
+
+  let generation = 0;
+  /** Also checks that Caddy returns the server as it was written: otherwise the agent would write it in each pass. */
+  async function serve(options: Partial<TableRoute>[], proxies?: IngressTable['proxies']): Promise<void> {
+    const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
+    const routes = options.map((one, at) => ({ id: `r${at}`, ...base, ...one }));
+    // The old server may still accept connections after a write, so each one gets its own address.
+    const listen = [`127.0.1.${++generation}:${port}`];
+    const table = { revision: 1, listen, routes, ...(proxies && { proxies }) };
+    const server = desiredServer(table, { listen, features: await answered(() => admin.features()) }, []);
+    await answered(() => admin.put(caddyServerPath, server).then(() => true));
+    const { apps } = (await answered(() => admin.config())) as { apps: { http: { servers: object } } };
+    assert.deepEqual(apps.http.servers, { photoncloud: server });
+  }
+
+  const address = (from = '127.0.0.1') => ({ host: `127.0.1.${generation}`, port, localAddress: from });
+
+  async function ask(
+    path: string,
+    headers: OutgoingHttpHeaders = {},
+    { body, from }: { body?: string; from?: string } = {},
+  ): Promise<Reply> {
+    const method = body === undefined ? 'GET' : 'POST';
+    const sent = request({ ...address(from), method, path, agent: false, headers: { host: 'shop.example', ...headers } }).end(body);
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    return { status: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
+  }
+
+  const proxy = '127.0.0.9';
+  const proxies = { trusted_proxies: [proxy, '192.0.2.0/24'] };
+
+  test('the agent finds out what this Caddy can do', async () => {
+    assert.deepEqual(await admin.features(), expected);
+  });
+
+  test('the app gets the forwarded headers of a trusted proxy, and of no other client', async () => {
+    await serve([{ hsts: { max_age_s: 60, include_subdomains: true } }], proxies);
+    const sent = { 'x-forwarded-proto': 'https', 'x-forwarded-for': '203.0.113.7' };
+    const [proxied, direct] = [await ask('/', sent, { from: proxy }), await ask('/', sent)];
+    assert.partialDeepStrictEqual(seenIn(proxied).headers, { 'x-forwarded-proto': 'https', 'x-forwarded-for': `203.0.113.7, ${proxy}` });
+    assert.partialDeepStrictEqual(seenIn(direct).headers, { 'x-forwarded-proto': 'http', 'x-forwarded-for': '127.0.0.1' });
+    assert.equal(proxied.headers['strict-transport-security'], 'max-age=60; includeSubDomains');
+    assert.equal(direct.headers['strict-transport-security'], undefined);
+  });
+
+  test('allow compares the address of the client, which a header cannot forge, also behind a proxy', async () => {
+    const allow = ['203.0.113.0/24', '127.0.0.8/30', '2001:db8::/32'];
+    const statusOf = async (from: string, chain?: string | string[]) =>
+      (await ask('/', chain === undefined ? {} : { 'x-forwarded-for': chain }, { from })).status;
+    await serve([{ allow }]);
+    assert.deepEqual(
+      [await statusOf('127.0.0.10'), await statusOf('127.0.0.1'), await statusOf('127.0.0.1', '203.0.113.7')],
+      [200, 403, 403],
+    );
+    await serve([{ allow }], proxies);
+    const cases: [string, string | string[] | undefined, number][] = [
+      ['127.0.0.10', undefined, 200],
+      ['127.0.0.1', '203.0.113.7', 403],
+      [proxy, '203.0.113.7', 200],
+      [proxy, '2001:db8::1', 200],
+      [proxy, '198.51.100.1, 203.0.113.7', 200],
+      [proxy, '198.51.100.1', 403],
+      [proxy, '203.0.113.7, 198.51.100.1', 403],
+      [proxy, ['203.0.113.7', '198.51.100.1'], 403],
+      [proxy, `198.51.100.1, ${proxy}`, 403],
+      [proxy, '203.0.113.7, 192.0.2.1', expected.includes('trusted_proxies_strict') ? 200 : 403],
+    ];
+    for (const [from, chain, status] of cases) assert.equal(await statusOf(from, chain), status, `${String(chain)} from ${from}`);
+  });
+
+  test('the PROXY protocol counts only from a trusted proxy, and a Caddy without it still serves the routes', async () => {
+    await serve([{ allow: ['203.0.113.7', '127.0.0.2'] }], { ...proxies, proxy_protocol: true });
+    const statusFrom = async (from: string): Promise<string | undefined> => {
+      const socket = connect(address(from));
+      socket.write('PROXY TCP4 203.0.113.7 127.0.0.1 1234 80\r\nGET / HTTP/1.1\r\nhost: shop.example\r\nconnection: close\r\n\r\n');
+      return (await text(socket)).split(' ')[1];
+    };
+    assert.deepEqual([await statusFrom(proxy), await statusFrom('127.0.0.1')], expected.length > 0 ? ['200', '403'] : ['400', '400']);
+    assert.equal((await ask('/', {}, { from: '127.0.0.2' })).status, 200);
+  });
+
+  test('a redirect keeps the rest of the path and the query, unless keep_path is false', async () => {
+    await serve([
+      { path: '/old', strip_prefix: true, redirect: { to: 'https://new.example/docs/', permanent: true } },
+      { redirect: { to: 'https://new.example/?a=b', keep_path: false } },
+    ]);
+    const moved = await ask('/old/a%20b?q={env.HOME}');
+    assert.deepEqual([moved.status, moved.headers.location], [308, 'https://new.example/docs/a%20b?q={env.HOME}']);
+    const other = await ask('/x');
+    assert.deepEqual([other.status, other.headers.location], [307, 'https://new.example/?a=b']);
+  });
+
+  test('strip_prefix removes the prefix, and leaves the rest encoded', async () => {
+    await serve([{ path: '/shop', strip_prefix: true }]);
+    const paths = { '/shop': '/', '/shop?a=1': '/?a=1', '/SHOP/cart/': '/cart/', '/shop/a%2Fb%3F?c': '/a%2Fb%3F?c' };
+    for (const [path, url] of Object.entries(paths))
+      assert.partialDeepStrictEqual(seenIn(await ask(path, { 'x-forwarded-prefix': '/x' })), {
+        url,
+        headers: { 'x-forwarded-prefix': '/shop' },
+      });
+  });
+
+  test('headers are set and removed in both directions, whatever the client sends', async () => {
+    await serve([{ request_headers: { 'x-tenant': 'a', Cookie: '' }, response_headers: { 'X-Frame-Options': 'DENY', 'x-app': '' } }]);
+    const reply = await ask('/', { 'x-tenant': 'b', connection: 'x-tenant', cookie: 'c', 'x-photoncloud-sticky': 'cookie' });
+    const { headers } = seenIn(reply);
+    assert.deepEqual([headers['x-tenant'], headers.cookie, headers['x-photoncloud-sticky']], ['a', undefined, undefined]);
+    assert.deepEqual([reply.headers['x-frame-options'], reply.headers['x-app']], ['DENY', undefined]);
+  });
+
+  test('a body above the limit gets the status 413, with or without a length', async () => {
+    await serve([{ max_body_bytes: 10 }]);
+    assert.equal(seenIn(await ask('/', {}, { body: 'x'.repeat(10) })).body.length, 10);
+    for (const headers of [{}, { 'transfer-encoding': 'chunked' }])
+      assert.equal((await ask('/', headers, { body: 'x'.repeat(11) })).status, 413);
+  });
+
+  test('the page replaces the answer of the sidecar, but not that of the app', async () => {
+    await serve([{ unavailable_page: '<h1>Später</h1>' }]);
+    assert.partialDeepStrictEqual(await ask('/down'), {
+      status: 503,
+      body: '<h1>Später</h1>',
+      headers: { 'content-type': 'text/html; charset=utf-8', 'x-photoncloud-error': 'no_endpoint' },
+    });
+    assert.equal((await ask('/busy')).body, 'busy');
+  });
+
+  const auth = { service: 'login', path: '/verify', copy_headers: ['remote-user'] };
+
+  test('with forward_auth, the service decides, and only it names the user', async () => {
+    await serve([{ forward_auth: auth, auth_addr: upstream }]);
+    assert.partialDeepStrictEqual(await ask('/a?b', { 'x-forwarded-uri': '/public' }, { body: 'x' }), { status: 302, body: 'log in' });
+    const { headers, method, url } = questions.at(-1) ?? assert.fail();
+    assert.deepEqual([method, url, headers['x-forwarded-method'], headers['x-forwarded-uri']], ['GET', '/verify', 'POST', '/a?b']);
+    const forged = { 'remote-user': 'admin', remote_user: 'admin', connection: 'remote-user' };
+    for (const [cookie, user] of [
+      ['alice', 'alice'],
+      ['guest', undefined],
+    ]) {
+      const seen = seenIn(await ask('/a?b', { cookie, ...forged }, { body: 'order' }));
+      assert.deepEqual([seen.url, seen.body, seen.headers['remote-user'], seen.headers['remote_user']], ['/a?b', 'order', user, undefined]);
+    }
+    assert.equal(seenIn(await ask('/', { cookie: 'guest', 'remote-user': 'admin' })).headers['remote-user'], undefined);
+    (await upgrade({ cookie: 'alice' })).destroy();
+  });
+
+  test('a route whose service for authentication is missing or down lets no request pass', async () => {
+    await serve([
+      { path: '/a', forward_auth: auth },
+      { forward_auth: auth, auth_addr: '127.0.0.1:1' },
+    ]);
+    assert.deepEqual([(await ask('/a', { cookie: 'alice' })).status, (await ask('/', { cookie: 'alice' })).status], [503, 502]);
+  });
+
+  test('no spelling of a protected path reaches the app through its open route', async () => {
+    await serve([{ path: '/api/admin/', allow: ['203.0.113.7'] }, {}]);
+    const paths = [
+      '/api/admin',
+      '/API/Admin/x',
+      '//api//admin/',
+      '/api/%61dmin/',
+      '/x/../api/admin/',
+      '/x/..;/api/admin/',
+      '/api;a/admin;b/x',
+    ];
+    for (const path of [...paths, '/api\\admin/', '/api%252fadmin/', '/.;/api/admin/', '/api/admin/../x'])
+      assert.ok([400, 403].includes((await ask(path)).status), path);
+    for (const path of ['/', '/api/administration', '/x/api/admin/', '/?next=/api/admin/../'])
+      assert.equal((await ask(path)).status, 200, path);
+  });
+
+  test('no text of a deployer, a client or a service is expanded as a placeholder', async () => {
+    const texts = (value: string) => ({
+      request_headers: { 'x-text': value },
+      response_headers: { 'x-text': value },
+      unavailable_page: value,
+    });
+    await serve(hostile.map((value, at) => ({ host: `h${at}.example`, ...texts(value), forward_auth: auth, auth_addr: upstream })));
+    for (const [at, value] of hostile.entries()) {
+      const headers = { host: `h${at}.example`, cookie: value };
+      const path = `/?${value.replaceAll(' ', '')}`;
+      const reply = await ask(path, headers);
+      assert.equal(questions.at(-1)?.headers['x-forwarded-uri'], path);
+      assert.partialDeepStrictEqual(seenIn(reply).headers, { 'x-text': value, 'remote-user': value });
+      assert.deepEqual([reply.headers['x-text'], (await ask('/down', headers)).body], [value, value]);
+    }
+  });
+
+  async function upgrade(headers: OutgoingHttpHeaders = {}): Promise<Socket> {
+    const sent = request({
+      ...address(),
+      agent: false,
+      headers: { host: 'shop.example', connection: 'upgrade', upgrade: 'websocket', ...headers },
+    });
+    const refused = once(sent, 'response').then(([response]) => assert.fail(`status ${(response as IncomingMessage).statusCode}`));
+    const [, socket] = (await Promise.race([once(sent.end(), 'upgrade'), refused])) as [unknown, Socket];
+    return socket.on('error', () => undefined);
+  }
+
+  test('a change of another route closes a websocket only if this Caddy cannot keep it', async () => {
+    const own = { response_headers: { 'x-a': 'b' } };
+    await serve([own]);
+    const socket = await upgrade();
+    // Caddy has stopped the old handlers when it answers the write.
+    await serve([own, { host: 'other.example' }]);
+    const received = new Promise((resolve) => socket.once('data', (data) => resolve(String(data))).once('close', resolve));
+    socket.write('ping');
+    assert.equal((await received) === 'ping', expected.includes('stream_close_delay'));
+    socket.destroy();
+  });
+}
+
+describe('Caddy 2.6', () => testCaddy(() => 'caddy', []));
+describe('a current Caddy', () =>
+  testCaddy(() => condaProgram('caddy'), ['stream_close_delay', 'proxy_protocol', 'trusted_proxies_strict']));

@@ -1,0 +1,31 @@
+// What a route does with its requests: the fields that the controller copies from a service into the ingress tables.
+import type { IngressTable } from './generated.ts';
+
+const names = [
+  'redirect',
+  'strip_prefix',
+  'request_headers',
+  'response_headers',
+  'hsts',
+  'allow',
+  'forward_auth',
+  'max_body_bytes',
+  'sticky',
+  'unavailable_page',
+] as const;
+
+/** A route in the table of an ingress node. */
+export type TableRoute = IngressTable['routes'][number];
+export type RouteOptions = Pick<TableRoute, (typeof names)[number]>;
+
+/** Caddy sets it for the sidecar on requests of a route with `sticky`. */
+export const stickyHeader = 'x-photoncloud-sticky';
+/** Says why Caddy or a sidecar answered instead of the app, which cannot send this header. */
+export const routeErrorHeader = 'X-Photoncloud-Error';
+/** Its value for a request that matches no route. */
+export const noRoute = 'no_route';
+
+/** The options of a route of a service or of a table, without its other fields. */
+export function routeOptionsOf(route: RouteOptions): RouteOptions {
+  return Object.fromEntries(names.flatMap((name) => (route[name] === undefined ? [] : [[name, route[name]]])));
+}

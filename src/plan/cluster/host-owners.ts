@@ -1,0 +1,49 @@
+// Decides which stack has a host name. Pure. The services without a stack count as one stack.
+// Guarantees: a name stays with its stack while the status of one of its services lists it, whatever the age of other services. A wildcard
+// and the names that it matches never belong to different stacks.
+import type { Entry } from '#model/entry.ts';
+import type { Service, ServiceStatus } from '#model/generated.ts';
+
+/** A service with a route for a host name. */
+export interface HostOwner {
+  host: string;
+  service: string;
+  stack: string | undefined;
+}
+
+/** By the names of the services. */
+export type Statuses = ReadonlyMap<string, Entry<ServiceStatus>>;
+
+/** The wildcard that matches a name: Caddy's `*` is one label. */
+const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
+
+/** Returns a function that names the owner of a host name if that is another stack. */
+export function settleHosts(
+  services: readonly Entry<Service>[],
+  statuses: Statuses,
+): (host: string, stack?: string) => HostOwner | undefined {
+  const owners = new Map<string, HostOwner>();
+  /** For each wildcard, one owner from each stack that has a name below it. */
+  const below = new Map<string, HostOwner[]>();
+  const rivalOf = (host: string, stack?: string): HostOwner | undefined =>
+    [owners.get(host), owners.get(wildcardOf(host)), ...(below.get(host) ?? [])].find((owner) => owner && owner.stack !== stack);
+  const take = (owner: HostOwner): void => {
+    const { host, stack } = owner;
+    if (owners.has(host) || rivalOf(host, stack)) return;
+    owners.set(host, owner);
+    const others = below.get(wildcardOf(host)) ?? [];
+    if (!others.some((other) => other.stack === stack)) below.set(wildcardOf(host), [...others, owner]);
+  };
+  const routed = services.filter(({ record }) => record.routes);
+  const records = new Map(routed.map(({ record }) => [record.name, record]));
+  const holding = [...statuses].filter(([, { record }]) => record.hosts);
+  for (const [service, { record }] of holding.sort(([, a], [, b]) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1))) {
+    // A service that joins a stack brings its names.
+    const stack = (records.get(service) ?? record.hosts)?.stack;
+    for (const host of record.hosts?.names ?? []) take({ host, service, stack });
+  }
+  // Of new claims, the earlier write wins: an old service can get a route at any time.
+  for (const { record } of routed.sort((a, b) => a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1)))
+    for (const { host } of record.routes ?? []) take({ host, service: record.name, stack: record.stack });
+  return rivalOf;
+}

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { planCallTargets } from './call-targets.ts';
+import { ModelCluster, serviceOf } from './testing/model-cluster.ts';
+
+function withIngress(): ModelCluster {
+  const cluster = new ModelCluster();
+  cluster.addNode('a', { roles: ['worker', 'ingress'] });
+  return cluster;
+}
+
+/** Writes a service of the stack that its name starts with. */
+function deploy(cluster: ModelCluster, name: string, routes: NonNullable<Service['routes']>): void {
+  const [stack = '', rest] = name.split('-');
+  cluster.put('service', serviceOf(name, { routes, ...(rest !== undefined && { stack }) }));
+  cluster.settle();
+}
+
+const routesOf = (cluster: ModelCluster) => cluster.tables.ingress.get('a')?.record.routes ?? [];
+const served = (cluster: ModelCluster): string[] => routesOf(cluster).map(({ host, path, service }) => `${host}${path} ${service}`);
+const reasonsOf = (cluster: ModelCluster, service: string) => cluster.status(service)?.conditions.map(({ reason }) => reason);
+
+for (const [owned, claimed] of [
+  ['shop.example', { host: 'shop.example' }],
+  ['shop.example', { host: 'shop.example', path: '/login' }],
+  ['shop.example', { host: '*.example' }],
+  ['*.example', { host: 'shop.example' }],
+] as const)
+  for (const rival of ['evil-web', 'plain'])
+    test(`the older service ${rival} gets no route for ${Object.values(claimed).join('')} while another stack has ${owned}`, () => {
+      const cluster = withIngress();
+      deploy(cluster, rival, []);
+      deploy(cluster, 'shop-web', [{ host: owned }]);
+      deploy(cluster, rival, [claimed, { host: 'a.b.example' }]);
+      // Now the owner has the later write.
+      deploy(cluster, 'shop-web', [{ host: owned, sticky: true }]);
+      assert.deepEqual(served(cluster), [`a.b.example/ ${rival}`, `${owned}/ shop-web`]);
+      assert.deepEqual(reasonsOf(cluster, rival), ['host_taken']);
+      deploy(cluster, 'shop-web', []);
+      assert.deepEqual([routesOf(cluster).map(({ service }) => service), reasonsOf(cluster, rival)], [[rival, rival], []]);
+    });
+
+test('a stack keeps its host name without an ingress node, with an invalid record, and when another service takes the route', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('b');
+  const routes = [{ host: 'shop.example' }];
+  deploy(cluster, 'shop-web', routes);
+  deploy(cluster, 'evil-web', routes);
+  cluster.putText(cluster.key('service', 'shop-web'), 'not JSON');
+  cluster.settle();
+  cluster.delete(cluster.key('service', 'shop-web'));
+  deploy(cluster, 'shop-next', routes);
+  cluster.addNode('a', { roles: ['ingress'] });
+  cluster.settle();
+  assert.deepEqual(served(cluster), ['shop.example/ shop-next']);
+});
+
+test('a service that joins a stack keeps its host name', () => {
+  const cluster = withIngress();
+  const routes = [{ host: 'shop.example' }];
+  cluster.put('service', serviceOf('shop-web', { routes }));
+  deploy(cluster, 'evil-web', routes);
+  deploy(cluster, 'shop-web', routes);
+  assert.deepEqual(served(cluster), ['shop.example/ shop-web']);
+});
+
+test('forward_auth gets a port only while the service may call its target, and invalid records remove no protection', () => {
+  const cluster = withIngress();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  const proxies = { trusted_proxies: ['10.0.0.0/8'] };
+  cluster.put('cluster', { ...meta, mesh_access: 'deny', ingress: proxies });
+  deploy(cluster, 'web', [{ host: 'x.example', allow: ['10.0.0.0/8'], forward_auth: { service: 'login' } }]);
+  deploy(cluster, 'login', []);
+  const admitsIngress = (): boolean | undefined => {
+    for (const action of planCallTargets(cluster.tables)) cluster.apply(action);
+    assert.deepEqual(planCallTargets(cluster.tables), []);
+    return cluster.tables.targets.get('login')?.record.spec?.has_routes;
+  };
+  assert.equal(admitsIngress(), undefined);
+  const called = () => cluster.assignments('ingress')[0]?.mesh.upstreams?.map(({ service }) => service);
+  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, called(), reasonsOf(cluster, 'web')], [undefined, ['web'], ['auth_refused']]);
+
+  const policy: MTLSPolicy = { policy_id: 'p', environment: 'test', source_service: 'web', target_service: 'login', access: 'allow' };
+  cluster.put('policy', policy, 'p');
+  cluster.settle();
+  assert.deepEqual([called(), reasonsOf(cluster, 'web')], [['login', 'web'], []]);
+  const table = cluster.tables.ingress.get('a')?.record;
+  assert.ok(table?.routes[0]?.auth_addr);
+  assert.deepEqual([table.proxies, admitsIngress()], [proxies, true]);
+
+  for (const key of [cluster.key('service', 'web'), cluster.key('policy', 'p'), cluster.key('cluster')]) {
+    const text = cluster.store.get(key)?.value ?? '';
+    cluster.putText(key, 'not JSON');
+    cluster.settle();
+    assert.deepEqual(cluster.tables.ingress.get('a')?.record, table, key);
+    cluster.putText(key, text);
+  }
+  cluster.put('policy', { ...policy, access: 'deny' }, 'p');
+  cluster.put('cluster', meta);
+  cluster.settle();
+  assert.deepEqual([routesOf(cluster)[0]?.auth_addr, cluster.tables.ingress.get('a')?.record.proxies], [undefined, undefined]);
+  assert.equal(admitsIngress(), undefined);
+});

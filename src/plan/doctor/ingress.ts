@@ -1,0 +1,89 @@
+// Checks each route on each ingress node with a request.
+// Guarantees: a node passes only if its Caddy answered for every route. Requests go only to the address in the node's record, whatever the
+// node reports.
+import { isUnspecified, normalizedIp } from '#model/address.ts';
+import type { IngressTable, Node } from '#model/generated.ts';
+import { installPorts } from '#model/installation.ts';
+import { reasonOf } from '#model/reasons.ts';
+import { noRoute } from '#model/route-options.ts';
+import { checkFindings, fail, type Finding, isKnown, type Known, notChecked, type Trouble } from './finding.ts';
+
+/** A GET request to an ingress node. */
+export interface RouteRequest {
+  address: string;
+  port: number;
+  isSecure: boolean;
+  host: string;
+  path: string;
+}
+
+/** The head of the response, or why there is none. `code`: why Caddy or a sidecar answered instead of the app. */
+export type RouteAnswer = { status: number; code?: string | undefined; location?: string | undefined } | { problem: string };
+
+/** What one ingress node answered. */
+export interface IngressFacts {
+  node: Node;
+  table: IngressTable;
+  /** To a host name without a route; absent if it was not asked. */
+  unrouted?: RouteAnswer | undefined;
+  /** In the order of the table. Empty if the node's Caddy was not reached. */
+  answers: RouteAnswer[];
+}
+
+/** No route can have this name. */
+export const unroutedHost = '_doctor';
+
+/** The ports of Caddy at the node's address. */
+export function portsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
+  const ports = (caddy?.listen ?? []).flatMap((address) => {
+    const [, host = '', port] = /^\[?(.*?)\]?:([0-9]{1,5})$/.exec(address) ?? [];
+    return port !== undefined && (host === '' || isUnspecified(host) || normalizedIp(host) === normalizedIp(ip)) ? [Number(port)] : [];
+  });
+  const secure = ports.find((port) => port === installPorts.secureRoutes);
+  return { plain: ports.find((port) => secure === undefined || port === installPorts.routes), secure };
+}
+
+/** The host name to ask for: a wildcard gets a label. */
+export const sampleOf = (host: string): string => host.replace('*', 'photoncloud-doctor');
+
+/** Whether the response is the one of our Caddy for a request without a route. */
+export const isUnrouted = (answer: RouteAnswer): boolean => 'status' in answer && answer.code === noRoute;
+
+/** One line for each node whose routes all work, else one for each problem. */
+export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
+  if (!isKnown(facts)) return checkFindings('routes', [notChecked(facts)], 0, '');
+  const serving = facts.value.filter(({ table }) => table.routes.length > 0);
+  if (serving.length === 0)
+    return checkFindings('routes', [notChecked({ unknown: 'no ingress node has a route', next: 'add one, or the role ingress' })], 0, '');
+  return serving.flatMap((one) => {
+    const count = one.answers.length;
+    const guarded = one.answers.filter((answer) => 'status' in answer && [401, 403].includes(answer.status)).length;
+    const note = guarded === 0 ? '' : `; ${guarded} with 401 or 403`;
+    return checkFindings('routes', nodeTroubles(one), count, `node ${one.node.node_id} answered for ${count} of ${count} routes${note}`);
+  });
+}
+
+function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
+  const { caddy, ingress_revision: applied, ip, node_id: node } = record;
+  if (unrouted && !isUnrouted(unrouted)) {
+    const problem = 'problem' in unrouted ? unrouted.problem : `another program answered ${unrouted.status}`;
+    return [fail(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${portsOf(record).plain}`, problem }), { node })];
+  }
+  const isBehind = applied !== table.revision || !caddy;
+  const behind = isBehind ? fail(reasonOf('ingress_behind', { node }), { node }) : undefined;
+  if (answers.length === 0)
+    return [behind ?? notChecked({ unknown: `the Caddy of node ${node} does not listen at ${ip}`, next: 'fetch its routes with curl' })];
+  const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
+  const old = lacksProtocol ? fail(reasonOf('caddy_too_old')) : undefined;
+  const failed = table.routes.map(({ host, path, service }, at) => {
+    const problem = problemOf(answers[at]);
+    return problem === undefined ? undefined : fail(reasonOf('route_failed', { node, host, path, service, problem }), { node });
+  });
+  return [behind, old && { ...old, message: `node ${node}: ${old.message}` }, ...failed];
+}
+
+function problemOf(answer: RouteAnswer | undefined): string | undefined {
+  if (!answer || 'problem' in answer) return answer?.problem;
+  if (answer.code !== undefined) return `status ${answer.status} (${answer.code.slice(0, 40)})`;
+  return answer.status >= 500 ? `status ${answer.status}` : undefined;
+}

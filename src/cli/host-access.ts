@@ -4,7 +4,7 @@ import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/grants/requests.ts';
-import { describeHostAccess, escapeInvisible } from '#plan/access/describe-access.ts';
+import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/access/describe-access.ts';
 import type { Terminal } from './context.ts';
 
 /** `--allow-host-access`. */
@@ -25,7 +25,8 @@ export interface GrantFlags {
 
 /** Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is printed. */
 export function printRequests(print: (text: string) => void, requests: readonly AccessRequest[], isStored = false): void {
-  for (const { access, executes, granted, is_seen: isSeen, later_revisions: isLater, placement, service } of requests) {
+  for (const request of requests) {
+    const { access, executes, granted, is_seen: isSeen, later_revisions: isLater, placement, secrets = [], service } = request;
     const { run } = executes;
     const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
     const program = run?.image ?? run?.command?.join(' ');
@@ -34,7 +35,8 @@ export function printRequests(print: (text: string) => void, requests: readonly 
       `service/${service} asks for access to the machine:`,
       ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
       ...(run ? [`  The grant holds for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
-      ...(run && isStored && !isSeen ? yamlLines(executes).map((line) => `    ${line}`) : []),
+      ...secrets.map((one) => `  ${describeSecret(one)}`),
+      ...(run && (isStored || request.is_stored) && !isSeen ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
     print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
   }

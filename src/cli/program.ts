@@ -48,6 +48,7 @@ import { addCopyCommand } from './commands/cp/index.ts';
 import { addExecCommand, separateCommand } from './commands/exec.ts';
 import { addRunCommand } from './commands/run.ts';
 import { addScaleCommand } from './commands/scale.ts';
+import { addSecretCommands } from './commands/secret.ts';
 import { addStackCommands } from './commands/stack.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTlsCommands } from './commands/tls.ts';
@@ -232,6 +233,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addRolloutCommands(program, action);
   addScaleCommand(program, action);
   addGrantCommands(program, action);
+  addSecretCommands(program, action, host);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));

@@ -1,5 +1,6 @@
 // Names of secrets, and the defaults of `run.secrets` (ADR 18).
-import type { Secret, SecretUse } from './generated.ts';
+import { PhotonError } from './errors.ts';
+import type { Run, Secret, SecretUse } from './generated.ts';
 import { normalizePath } from './path.ts';
 
 export type SecretId = Pick<Secret, 'scope' | 'name'>;
@@ -24,9 +25,44 @@ export function scopeOf(stack: string | undefined): string {
   return stack ?? withoutStack;
 }
 
-/** For people: `secret/NAME`, or `secret/STACK/NAME`. */
-export function secretTitle({ name, scope }: SecretId): string {
-  return scope === withoutStack ? `secret/${name}` : `secret/${scope}/${name}`;
+/** The inverse of `scopeOf`. */
+export function stackOfScope(scope: string): string | undefined {
+  return scope === withoutStack ? undefined : scope;
+}
+
+/** Whether a service can use it: the cluster's own keys and registry logins are secrets too. */
+export function isUsable({ name, scope }: SecretId): boolean {
+  return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
+}
+
+/** A secret as a person names it. */
+export interface SecretName {
+  /** Without `stack`, also `STACK/NAME`. */
+  name: string;
+  stack?: string | undefined;
+}
+
+/** Throws `invalid_argument`, without the text: it may be a value. */
+export function parseSecretId({ name: text, stack }: SecretName): SecretId {
+  const [, scope = scopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
+  if (isUsable({ scope, name })) return { scope, name };
+  throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
+    expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
+  });
+}
+
+/** The key of a secret in maps. */
+export function secretKey({ name, scope }: SecretId): string {
+  return `${scope}/${name}`;
+}
+
+/** For people: `NAME`, or `STACK/NAME`. */
+export function secretName(id: SecretId): string {
+  return id.scope === withoutStack ? id.name : secretKey(id);
+}
+
+export function secretTitle(id: SecretId): string {
+  return `secret/${secretName(id)}`;
 }
 
 /** One form for all lists that mean the same: sorted, with the target of each file, and without other defaults or unknown fields. */
@@ -42,7 +78,6 @@ export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
     ...(onChange !== 'restart' && { on_change: onChange }),
     ...(signal !== undefined && { signal }),
   }));
-  const placeOf = ({ env, target }: SecretUse): string => target ?? `=${env}`;
   return resolved.sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
 }
 
@@ -55,8 +90,26 @@ export function secretPathOf(use: SecretUse): string | undefined {
   return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
 }
 
+const placeOf = ({ env, name, target }: SecretUse): string => (env === undefined ? (target ?? name) : `=${env}`);
+const restarts = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
+
+/** Whether it is a file that changes while the app runs. */
+export function isReplacedInPlace(use: SecretUse): boolean {
+  return !restarts(use) && secretPathOf(use) !== undefined;
+}
+
 /** What a revision covers of a secret: its version only if a new one restarts the app. */
 export function inRevision(use: SecretUse): SecretUse {
   const { version: _version, ...rest } = use;
-  return (use.on_change ?? 'restart') === 'restart' ? use : rest;
+  return restarts(use) ? use : rest;
+}
+
+/** The `run` of a revision with the versions that are not part of it, as the service requests them now. The same object if none differs. */
+export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
+  const secrets = run.secrets?.map((use) => {
+    const same = restarts(use) ? [] : (requested?.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
+    const { version = use.version } = same.find((one) => placeOf(one) === placeOf(use)) ?? same[0] ?? {};
+    return version === undefined || version === use.version ? use : { ...use, version };
+  });
+  return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
 }

@@ -11,6 +11,9 @@ export { releaseVolumes } from './records/release-volumes.ts';
 // Grants
 export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
 
+// Secrets
+export { deleteSecret, listSecrets, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
+
 // Reading records
 export { followEvents, listEvents } from './events.ts';
 export { describeRecords } from './records/describe.ts';

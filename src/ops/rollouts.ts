@@ -5,7 +5,9 @@ import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { withVersionsOf } from '#model/secrets.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from './context.ts';
 import { checkGranted } from './grants/plan.ts';
@@ -14,6 +16,7 @@ import { writeWithGrant } from './grants/write.ts';
 import { type Changed, changeRecord, readValid } from './records/change.ts';
 import { type Difference, differences } from './records/differences.ts';
 import { entryOf, listKind, readOne } from './records/read.ts';
+import { checkVersions, readVersions } from './secrets/versions.ts';
 import { obstacleOf } from './wait/rollout-progress.ts';
 
 interface OfService {
@@ -146,13 +149,13 @@ export function undoTarget(
   });
 }
 
-/** The service with the spec of a revision, and without a pause. */
+/** The service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
 export function withRevision(service: Service, target: ServiceRevision): Service {
   const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
   const { extra_ports: _extraPorts, health: _health, ...others } = rest;
   const { health: recorded, ...spec } = target.spec;
   const health = healthOfRevision(service.health, recorded);
-  return { ...others, ...spec, ...(health && { health }) };
+  return { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
 }
 
 /** The result of `undoRollout`. */
@@ -161,18 +164,29 @@ export interface Undone extends Changed {
   target: ServiceRevision;
   /** What that changes in the service. */
   differences: Difference[];
+  /** The versions of secrets that the service then uses. */
+  secrets: { name: string; version: string; is_current: boolean }[];
   /** The rollout was paused, and continues. */
   resumed: boolean;
   /** Absent if the grant of the service has not changed. */
   grant?: 'created' | 'updated' | 'deleted';
 }
 
-/** Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget`. */
+/**
+ * Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget` and
+ * `checkVersions`.
+ */
 export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
   const { service: name, toRevision } = input;
   const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
   const records = revisions.map(({ record }) => record);
+  const { record: stored } = await readValid(context, 'service', [name]);
+  const versionsOf = await readVersions(
+    context,
+    records.map(({ spec }) => ({ ...stored, ...spec })),
+  );
   let target!: ServiceRevision;
+  let next!: Service;
   let undone: Difference[] = [];
   let resumed = false;
   let grant: Undone['grant'];
@@ -182,7 +196,8 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
     (service) => {
       target = undoTarget(service, records, status, toRevision);
       resumed = updateOf(service).paused;
-      const next = withRevision(service, target);
+      next = withRevision(service, target);
+      checkVersions(next, versionsOf);
       undone = differences(withPause(service, false), next);
       return next;
     },
@@ -190,7 +205,9 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
     }),
   );
-  return { ...changed, target, differences: undone, resumed, ...(changed.changed && grant && { grant }) };
+  const used = new Map(secretsOf(next).map(({ version = '', ...id }) => [version, id]));
+  const secrets = [...used].map(([version, id]) => ({ name: id.name, version, is_current: versionsOf(id)[0] === version }));
+  return { ...changed, target, differences: undone, secrets, resumed, ...(changed.changed && grant && { grant }) };
 }
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */

@@ -3,6 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { applyDocuments, diffDocuments } from '#ops/apply/apply.ts';
 import type { Source } from '#ops/apply/manifest.ts';
+import type { Written } from '#ops/records/written.ts';
 import { waitServices } from '#ops/wait/services.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -55,6 +56,11 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
 async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
   const written = await withConsent(context.terminal, flags, (consent) => applyDocuments(context, { sources, ...consent }));
   printWritten(context, written);
+  return finishWrite(context, written, timeoutMs);
+}
+
+/** The exit code of writes. With `timeoutMs`, first waits until their services are ready. */
+export async function finishWrite(context: Context, written: readonly Written[], timeoutMs?: number): Promise<number> {
   const code = exitCodeOf(written);
   const targets = written.flatMap(({ id, kind, mod_revision: modRevision = 0 }) =>
     kind === 'service' ? [{ service: id, modRevision }] : [],

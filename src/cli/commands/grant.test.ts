@@ -5,15 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { revisionOf } from '#model/digest.ts';
-import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Grant, Service } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
-import { isAllowed, storeRoles } from '#plan/access/access-roles.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
-import type { Store } from '#platform/ports.ts';
-import { ctlWith, type TestContext, testContext } from '#cli/testing/context.ts';
+import type { TestContext } from '#cli/testing/context.ts';
+import { answering, checked, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
 import { nothingReserved } from '#plan/access/reserved.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-grant-'));
@@ -28,45 +26,6 @@ const allow = '--allow-host-access';
 const digest = `web@sha256:${'1'.repeat(64)}`;
 const createdAt = '2026-01-01T00:00:00Z';
 
-async function cluster(): Promise<TestContext> {
-  const context = testContext();
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: createdAt, uid: 'uid00000' });
-  return context;
-}
-
-/** The same cluster, with a check before each transaction. */
-function checked(context: TestContext, check: (...given: Parameters<Store['transact']>) => unknown): TestContext {
-  const transact: Store['transact'] = async (guards, operations) => {
-    await check(guards, operations);
-    return context.store.transact(guards, operations);
-  };
-  const store = new Proxy(context.store, {
-    get: (target, name) => (name === 'transact' ? transact : (Reflect.get(target, name) as () => unknown).bind(target)),
-  });
-  return { ...context, store };
-}
-
-const deployerOf = (context: TestContext): TestContext =>
-  checked(context, (_guards, operations) => {
-    const roles = storeRoles('demo', { kind: 'operator', role: 'deployer' });
-    if (!operations.every(({ key }) => isAllowed(roles, key, true))) throw new PhotonError('store_denied', 'permission denied');
-  });
-
-const answering = (context: TestContext, ask: () => Promise<string>): TestContext => ({
-  ...context,
-  terminal: { ...context.terminal, ask },
-});
-
-/** The exit code and all output of a command. */
-async function run(context: TestContext, args: string[], options: Parameters<typeof ctlWith>[1] = {}): Promise<[number, string]> {
-  Object.assign(context.printed, { out: '', err: '' });
-  const code = await ctlWith(context, options, ...args).catch((thrown: unknown) => {
-    context.printed.err += asPhotonError(thrown).explain();
-    return asPhotonError(thrown).exitCode;
-  });
-  return [code, context.printed.out + context.printed.err];
-}
-
 const textOf = (records: readonly object[]): string => JSON.stringify(records.map((record) => ({ kind: 'Service', ...record })));
 const apply = (context: TestContext, records: readonly object[], ...flags: string[]) =>
   run(context, ['apply', '-f', '-', ...flags], { input: textOf(records) });
@@ -75,13 +34,6 @@ const edit = (context: TestContext, editor: string, ...flags: string[]) =>
     const kept = /is kept in (.*)\//.exec(context.printed.err)?.[1];
     if (kept !== undefined) rmSync(kept, { recursive: true });
   });
-
-async function expect(running: Promise<[number, string]>, code: number, pattern = /(?:)/): Promise<string> {
-  const [found, text] = await running;
-  assert.equal(found, code, text);
-  assert.match(text, pattern);
-  return text;
-}
 
 /** Exit code 2, and no write to the store. */
 async function refused(context: TestContext, command: () => Promise<[number, string]>, pattern: RegExp): Promise<string> {

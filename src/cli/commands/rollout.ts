@@ -78,13 +78,14 @@ async function undo(context: Context, service: string, flags: GrantFlags, toRevi
 }
 
 /** The text after the name of the service. */
-export function describeUndone({ changed, differences, grant, id, resumed, target }: Undone): string {
+export function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   if (!changed) return `is at ${about} already`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
   return [
     `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
     ...differences.map((one) => `    ${visible(describeDifference(one))}`),
+    ...secrets.map((one) => `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`),
     ...(grant ? [`grant/${id} ${grant}`] : []),
   ].join('\n');
 }

@@ -46,11 +46,17 @@ export function ctl(context: Context, ...args: string[]): Promise<number> {
 /** As `ctl`, with variables of the environment and a text on stdin. */
 export function ctlWith(
   context: Context,
-  { env = {}, input = '' }: { env?: Record<string, string>; input?: string },
+  { env = {}, input = '' }: { env?: Record<string, string>; input?: string | Buffer },
   ...args: string[]
 ): Promise<number> {
   const { terminal, operator, signal } = context;
-  const streams = { stdin: Readable.from([input]), stdout: new Writable(), stderr: new Writable() };
+  const stdout = new Writable({
+    write: (bytes: Buffer, _encoding, done) => {
+      terminal.out(bytes.toString('latin1'));
+      done();
+    },
+  });
+  const streams = { stdin: Readable.from([input]), stdout, stderr: new Writable() };
   const host = {
     args,
     env,

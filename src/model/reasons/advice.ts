@@ -4,7 +4,7 @@ import type { DetailsOf, ReasonCode } from '#model/reasons.ts';
 import type { eventReasons } from './event.ts';
 import type { failureReasons } from './failure.ts';
 import type { placementReasons } from './placement.ts';
-import { deleteCommand, uncordonCommand } from './commands.ts';
+import { deleteCommand, secretCommand, uncordonCommand } from './commands.ts';
 
 /** What advice names: the surroundings of the reason. */
 export interface About {
@@ -131,6 +131,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     lacks === 'revision'
       ? `correct the service, or return to that revision as an operator: photoncloud-ctl rollout undo ${service}`
       : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+  secret_missing: (_, { lacks, ...id }) =>
+    lacks === 'secret'
+      ? `create it: ${secretCommand('create', id)}`
+      : `apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
   ungranted_writer: 'nothing: that instance is stopping',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',

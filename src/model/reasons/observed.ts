@@ -57,8 +57,9 @@ export const observedReasons = {
       }`,
   ),
   rollout_rolled_back: row(
-    { revision: 'text', previous: 'text?' },
-    ({ revision, previous = 'before' }) => `revision ${revision} was not ready in time; the service returns to revision ${previous}`,
+    { revision: 'text', previous: 'text?', secrets: 'text?' },
+    ({ revision, previous = 'before', secrets }) =>
+      `revision ${revision} was not ready in time; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
   ),
   mass_loss: row({ nodes: 'number' }, ({ nodes }) => `${nodes} nodes lost their agents at once: the controller marks and moves nothing`),
   // Why an instance is still on a draining node.

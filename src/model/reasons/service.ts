@@ -1,4 +1,5 @@
 // Reasons that are about a service: why it has fewer instances than it asks for, and what its rollout waits for.
+import { secretTitle } from '#model/secrets.ts';
 import { row } from './row.ts';
 
 /** Why an instance can't leave its node: the operator wrote it there, or its data is there. */
@@ -79,6 +80,13 @@ export const serviceReasons = {
     { instance: 'text', volume: 'text' },
     ({ instance, volume }) => `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
   ),
+  /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */
+  secret_missing: row({ scope: 'text', name: 'text', lacks: 'text', version: 'text?' }, ({ lacks, version, ...id }) => {
+    if (lacks === 'secret') return `needs ${secretTitle(id)}, which does not exist`;
+    return version === undefined
+      ? `names no version of ${secretTitle(id)}`
+      : `needs version ${version} of ${secretTitle(id)}, which does not exist`;
+  }),
   // Its dependencies and its rollout.
   waiting_for_dependency: row({ services: 'texts', problems: 'texts' }, ({ problems }) => `waits for ${problems.join('; ')}`),
   /** `services`: the way from one round to itself. */

@@ -8,6 +8,7 @@ import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
 import { childPath, type Problem, type Refuse, show } from './problem.ts';
 import { checkRouteOptions } from './route-options.ts';
+import { checkSecrets } from './secrets.ts';
 import { isNetworkFile } from '#model/joins.ts';
 import { isRuntimePath, normalizePath } from '#model/path.ts';
 
@@ -246,7 +247,7 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
     if (isRuntimePath(target)) refuse(path, target, 'runtime', 'must not put a volume at /dev, /proc or /sys; choose another path');
     mounts.push({ path, target });
   }
-  refuseDuplicates(mounts, ({ target }) => normalizePath(target), refuse, 'is mounted twice');
+  refuseDuplicates([...mounts, ...checkSecrets(run, mounts, refuse)], ({ target }) => normalizePath(target), refuse, 'is mounted twice');
   // Docker would then give a joiner the file of its target instead of its own, and writable.
   for (const [at, { path }] of (run.tmpfs ?? []).entries())
     if (isNetworkFile(path)) refuse(`$.run.tmpfs[${at}].path`, path, 'file', 'is a file of each container; choose a directory');
@@ -285,8 +286,14 @@ function checkPublish({ host_port: main, network, publish = [] }: Run, service: 
 
 /** Variables that the agent sets may be set in a record only to the same value. */
 function checkEnv(run: Run, service: Service, refuse: Refuse): void {
-  for (const [name, value] of Object.entries(run.env ?? {})) {
-    const path = `$.run.env.${name}`;
+  const variables = [
+    ...Object.entries(run.env ?? {}).map(([name, value]) => ({ path: `$.run.env.${name}`, name, value })),
+    ...(run.secrets ?? []).flatMap(({ env: name }, at) =>
+      name === undefined ? [] : { path: `$.run.secrets[${at}].env`, name, value: name },
+    ),
+  ];
+  refuseDuplicates(variables, ({ name }) => name, refuse, 'sets the same variable');
+  for (const { name, path, value } of variables) {
     if (name.startsWith('PHOTONCLOUD_')) refuse(path, value, 'reserved', 'is set by the agent; choose another name');
     // A container listens where its image decides. Without a port, the agent sets none.
     if (abilitiesOf(run).isContainer || calledProtocolOf(service) === undefined) continue;

@@ -248,6 +248,36 @@ describe('a service that breaks a rule across its fields is refused', () => {
       },
       '$.run.ulimits[1]',
     ],
+    ...(
+      [
+        ['a variable with a mode', { env: 'A', mode: '0400' }, 'mode'],
+        ['a variable and a signal', { env: 'A', on_change: 'signal' }, 'on_change'],
+        ['a signal that is never sent', { signal: 'SIGUSR1' }, 'signal'],
+        ['a variable of the agent', { env: 'PHOTONCLOUD_NODE' }, 'env'],
+        ['a variable of run.env', { env: 'PLAIN' }, 'env'],
+        ['a path that leaves its directory', { target: 'a/../../b' }, 'target'],
+        ['the path of a volume', { target: '/data' }, 'target'],
+        ['the path of another one', { target: '/run/secrets/first' }, 'target'],
+        ['a path below another one', { target: 'first/b' }, 'target'],
+        ['a path of the runtime', { target: '/proc/self/attr' }, 'target'],
+      ] as const
+    ).map(([what, use, field]): [string, object, string] => [
+      `a secret with ${what}`,
+      {
+        run: {
+          image: 'x',
+          env: { PLAIN: '' },
+          volumes: [{ source: 'a', target: '/data' }],
+          secrets: [{ name: 'first' }, { name: 'a', ...use }],
+        },
+      },
+      `$.run.secrets[1].${field}`,
+    ]),
+    [
+      'a secret of a process at an absolute path',
+      { run: { driver: 'process', command: ['/a'], secrets: [{ name: 'a', target: '/etc/passwd' }] } },
+      '$.run.secrets[0].target',
+    ],
     ['a variable of the agent', { run: { image: 'x', env: { PHOTONCLOUD_NODE: 'x' } } }, '$.run.env.PHOTONCLOUD_NODE'],
     [
       'a PORT of a process that differs from its port',

@@ -34,8 +34,8 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 }
 
 /** A change as the planning of grants reads it. */
-export function subjectOf({ base, isValid, manifest: { key, kind }, record }: Change): Subject {
-  return { kind, key, record, before: isValid ? base : undefined };
+export function subjectOf({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
+  return { kind, key, record, before: isValid ? base : undefined, isStored, supplied };
 }
 
 /** The plain data of a change. */

@@ -2,6 +2,7 @@
 // Guarantees: writes only the edited fields, and keeps concurrent changes to all others.
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
 import { isObject, sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
@@ -14,6 +15,7 @@ import { describeDifference, type Difference, differences } from '#ops/records/d
 import { nameOf, parseWholeIds, writableKind } from '#ops/records/kinds.ts';
 import { documentOf, entryOf, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
+import { pinVersions, readVersions } from '#ops/secrets/versions.ts';
 import { updateRecord } from '#store/update.ts';
 import { completed } from './field-ownership.ts';
 import { parseManifests, type Source } from './manifest.ts';
@@ -66,7 +68,7 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
 
 /**
  * Writes the fields in which `source` differs from `base`, the record of `readForEdit`; without `base`, all of them. Throws
- * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; and `GrantNeeded`.
+ * `invalid_record`, and `conflict` if the record was deleted, or changed in the same fields; `GrantNeeded`, and as `pinVersions`.
  */
 export async function writeEdit(
   context: OpContext,
@@ -77,7 +79,8 @@ export async function writeEdit(
   if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
   const [manifest] = parseManifests([source], { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true });
   if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
-  const edited = manifest.record;
+  const service = kind === 'service' ? (manifest.record as Service) : undefined;
+  const edited = service ? pinVersions(service, await readVersions(context, [service])) : manifest.record;
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   let isMerged = false;

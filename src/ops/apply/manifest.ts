@@ -6,6 +6,7 @@ import { idProblems, idsOf } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { idFields, keyOf } from '#model/keys.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
+import type { SecretVersionId } from '#model/secrets.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { completed } from './field-ownership.ts';
@@ -34,6 +35,10 @@ export interface Manifest {
   readAt?: number;
   /** `file:line`. */
   where: string;
+  /** The versions of secrets that the same operation stores. */
+  supplied?: readonly SecretVersionId[];
+  /** The record is from the store, so the person has not seen it. */
+  isStored?: boolean;
 }
 
 /** What `parseManifests` accepts. */

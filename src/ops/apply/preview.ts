@@ -4,7 +4,9 @@ import { type Change, type PlannedChange, plannedOf, subjectOf } from './change.
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
-import { clusterPrefix } from '#model/keys.ts';
+import { clusterPrefix, keyOf } from '#model/keys.ts';
+import { secretKey } from '#model/secrets.ts';
+import { timestamp } from '#model/time.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
@@ -46,6 +48,11 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   const draft = new Draft(context.clusterId, kvs);
   for (const { manifest, record, verdict } of changes) {
     if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
+  }
+  for (const { name, scope, version } of new Set(changes.flatMap(({ manifest }) => manifest.supplied ?? []))) {
+    const kept = draft.tables.secrets.get(secretKey({ scope, name }))?.record.versions ?? [];
+    const versions = [{ version, created_at: timestamp(context.clock.now()), created_by: context.operator }, ...kept];
+    draft.put(keyOf(context.clusterId, 'secret', scope, name), encodeRecord({ scope, name, versions }), revision + 1);
   }
   for (const { write } of grants.changes) {
     if (write.value === undefined) draft.remove(write.key);

@@ -3,8 +3,10 @@
 // as a conflict, keeps the fields of controllers and agents, and does not write unchanged records.
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Service } from '#model/generated.ts';
 import { prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { SecretVersionId } from '#model/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { KeyValue } from '#platform/ports.ts';
@@ -20,6 +22,7 @@ import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.
 import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/records/history.ts';
 import type { Written } from '#ops/records/written.ts';
+import { pinVersions, readVersions } from '#ops/secrets/versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
 import { type Change, subjectOf, type Verdict } from './change.ts';
 
@@ -29,19 +32,26 @@ const readsAtOnce = 32;
 
 /**
  * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since the document's
- * mod_revision.
+ * mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as `pinVersions`. `supplied`: the versions that
+ * the caller stores before it writes the changes.
  */
 export async function planChanges(
   context: OpContext,
-  manifests: readonly Manifest[],
-  options: { whole?: boolean } = {},
+  given: readonly Manifest[],
+  { supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[] } = {},
 ): Promise<Change[]> {
+  const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  const versionsOf = await readVersions(context, services, supplied);
+  const manifests = given.map((manifest) => {
+    if (manifest.kind !== 'service') return manifest;
+    return { ...manifest, supplied, ...(!whole && { record: pinVersions(manifest.record as Service, versionsOf) }) };
+  });
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
     const part = manifests.slice(at, at + readsAtOnce);
-    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, options.whole ?? false)))));
+    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole)))));
   }
-  if (options.whole !== true) {
+  if (!whole) {
     await addWarnings(context, changes);
     await noteStalledRollouts(context, changes);
   }

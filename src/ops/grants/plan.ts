@@ -6,6 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Grant, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
+import type { SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
@@ -27,6 +28,9 @@ import { sameJson } from '#model/json.ts';
 export interface Subject extends Pending {
   /** The stored record; undefined if it is absent or invalid. */
   before: AnyRecord | undefined;
+  /** As in `Manifest`. */
+  supplied?: readonly SecretVersionId[];
+  isStored?: boolean;
 }
 
 /** The write of a grant. */
@@ -69,7 +73,8 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     const mayGrant = await records.mayGrant();
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    if (!mayGrant || verdict === 'ask') plan.requests.push(requestOf(change));
+    if (!mayGrant || verdict === 'ask')
+      plan.requests.push({ ...requestOf(change), ...(own.some(({ isStored }) => isStored) && { is_stored: true }) });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
@@ -133,7 +138,8 @@ async function changeOfService(
   if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0) return undefined;
   const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
   const grant = grants.find(({ service }) => service === name);
-  return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions }, carrier: carrier.key };
+  const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
+  return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets }, carrier: carrier.key };
 }
 
 /** No grant goes beyond the policy of a node. Without `host_access`, a policy allows everything. */
@@ -179,11 +185,12 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
 
 function requestOf(change: ServiceChange): AccessRequest {
   const terms = termsAfter(change);
+  const secrets = [...change.othersSecrets];
   const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
   const executes = Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name)));
   const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
   const granted = terms.access.filter((one) => !beyond.includes(one));
-  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes };
+  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes, ...(secrets.length > 0 && { secrets }) };
 }
 
 async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {

@@ -4,12 +4,14 @@ import type { Grant, Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { isOver } from '#ops/jobs/progress.ts';
 import { entryOf, type Found, listKind } from '#ops/records/read.ts';
 import { testWrite } from '#ops/records/write-access.ts';
-import { grantsDuring, type InUse, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
+import { grantsDuring, type InUse, type OthersSecret, type Requested, reservedAfter } from '#plan/access/grant-changes.ts';
 import { type Reserved, reservedBy } from '#plan/access/reserved.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
 
 /** A record that an operation is about to write. */
 export interface Pending {
@@ -77,6 +79,18 @@ export class GrantRecords {
     const nodes = instances.length === 0 ? [] : await this.valid('node');
     const registered = instances.map((instance) => ({ instance, node: nodes.find(({ node_id: id }) => id === instance.node_id) }));
     return { reserved, revisions: [], registered };
+  }
+
+  /** The versions in `after` that this person neither supplies now nor has set. */
+  async othersSecrets(after: Service, before: Service | undefined, supplied: readonly SecretVersionId[]): Promise<OthersSecret[]> {
+    const used = new Map(secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])));
+    const secrets = used.size === 0 ? [] : await this.valid('secret');
+    return [...used].flatMap(([version, id]) => {
+      const person = secrets.find((one) => secretKey(one) === secretKey(id))?.versions.find((one) => one.version === version)?.created_by;
+      if (person === this.#context.operator || supplied.some((one) => one.version === version)) return [];
+      const isNew = !secretsOf(before ?? {}).some((one) => one.version === version);
+      return { name: id.name, version, ...(person !== undefined && { created_by: person }), is_new: isNew };
+    });
   }
 
   async inUse(name: string): Promise<InUse> {

@@ -1,7 +1,7 @@
 // The host access that a change asks for, and the operator's answer.
 import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
-import type { GrantTerms } from '#plan/access/grant-changes.ts';
+import type { GrantTerms, OthersSecret } from '#plan/access/grant-changes.ts';
 
 /** The answer of an operator; part of the input of each operation that writes a service or registers an instance. */
 export interface Consent {
@@ -19,6 +19,10 @@ export interface AccessRequest extends GrantTerms {
   granted: string[];
   /** Apart from what the operator has just typed, `executes` is what another grant holds for. */
   is_seen?: true;
+  /** `executes` comes from the store, and not from the operator's documents. */
+  is_stored?: true;
+  /** The versions of secrets that another person has set. */
+  secrets?: OthersSecret[];
   /** The fields of the service that decide what executes. */
   executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'mesh_mode'>>;
 }
@@ -32,7 +36,7 @@ export class GrantNeeded extends PhotonError {
   constructor(requests: readonly AccessRequest[], mayGrant: boolean, command?: string) {
     const names = requests.map(({ service }) => service).join(', ');
     const isSameAccess = requests.every(({ access, granted }) => access.length === granted.length);
-    const lack = isSameAccess ? 'is not granted for this image, these settings or this placement' : 'is not granted';
+    const lack = isSameAccess ? 'is not granted for this image, these settings, these secrets or this placement' : 'is not granted';
     const problem = mayGrant ? lack : `${lack}, and only an operator can grant it`;
     const how = command === undefined ? 'run this command with --allow-host-access' : `run: ${command}`;
     super('invalid_argument', `the host access of ${names} ${problem}; nothing was written`, {

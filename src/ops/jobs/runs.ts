@@ -10,6 +10,7 @@ import { checkGranted } from '#ops/grants/plan.ts';
 import { type Changed, changeRecord, readValid } from '#ops/records/change.ts';
 import { parseWholeIds } from '#ops/records/kinds.ts';
 import { documentOf } from '#ops/records/read.ts';
+import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -23,8 +24,8 @@ export type RunDocument = JobRun & { kind: string; mod_revision: number };
 export const forEverMs = 2 ** 31 - 1;
 
 /**
- * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, and `unsupported` if the service is not
- * a job.
+ * Starts a run; `id` in the result is `JOB/RUN`. Throws `not_found`, `invalid_record`, `GrantNeeded`, `unsupported` if the service is not a
+ * job, and as `checkVersions`.
  */
 export async function runJob(context: OpContext, { job }: { job: string }): Promise<Changed> {
   const { record: service } = await readValid(context, 'service', [job]);
@@ -34,6 +35,7 @@ export async function runJob(context: OpContext, { job }: { job: string }): Prom
       next: 'To run it to completion, apply it with kind: Job',
     });
   }
+  checkVersions(service, await readVersions(context, [service]));
   await checkGranted(context, service);
   const { modRevision, run } = await createRun(context, job);
   return { kind: 'job-run', id: `${job}/${run.run_id}`, changed: true, mod_revision: modRevision };

@@ -9,7 +9,7 @@ import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { GrantRecords } from '#ops/grants/records.ts';
 import type { Outcome } from '#store/commit.ts';
-import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, writerOf } from './kinds.ts';
+import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets, writerOf } from './kinds.ts';
 import { refuseNodeInUse } from './node-in-use.ts';
 import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from './read.ts';
 import type { Written } from './written.ts';
@@ -29,6 +29,7 @@ export interface DeleteInput {
  */
 export async function deleteRecords(context: OpContext, { force, ids: args, ...input }: DeleteInput): Promise<Written[]> {
   const kind = kindOf(input.kind);
+  refuseSecrets(kind);
   if (kind === 'volume')
     throw new PhotonError('unsupported', 'there are two commands for volumes; nothing was deleted', {
       where: 'delete volume',

@@ -51,9 +51,19 @@ export function writerOf(kind: Kind): string {
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
+/** Throws `unsupported` for the records of secrets, even with `force`: only a controller can check and encrypt a change. */
+export function refuseSecrets(kind: Kind): void {
+  if (kind !== 'secret' && kind !== 'secret-value') return;
+  throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {
+    where: kind,
+    next: 'To change one: photoncloud-ctl secret set NAME. To delete one: photoncloud-ctl secret delete NAME',
+  });
+}
+
 /** As kindOf, but without `force` throws `unsupported` for a kind that only programs write. `verb` is for the message. */
 export function writableKind(name: string, force: boolean | undefined, verb: 'write' | 'edit'): Kind {
   const kind = kindOf(name);
+  refuseSecrets(kind);
   if (isOperatorKind(kind) || force === true) return kind;
   throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}`, {
     where: kind,

@@ -10,6 +10,7 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import { entryOf } from '#ops/records/read.ts';
 import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
+import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
@@ -103,7 +104,9 @@ export async function* rollbackStack(
   const subjects = await inOrder(targets, async ({ revision, service }) => {
     const target = undoTarget(service, await rolloutHistory(context, { service: service.name }), undefined, revision);
     const key = keyOf(context.clusterId, 'service', service.name);
-    return { kind: 'service', key, record: withRevision(service, target), before: service } as const;
+    const record = withRevision(service, target);
+    checkVersions(record, await readVersions(context, [record]));
+    return { kind: 'service', key, record, before: service } as const;
   });
   await confirmedGrants(context, subjects, { ...consent, isUndo: true });
   return await inOrder(targets, ({ revision, service }) =>

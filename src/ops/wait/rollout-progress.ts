@@ -20,6 +20,8 @@ export interface Observed {
   isJob?: boolean;
   /** Desired instances; undefined if PhotonCloud does not start them, or if the service is global. */
   replicas?: number;
+  /** The versions of secrets that its instances get without a rollout. */
+  versions?: readonly string[];
   status: ServiceStatus | undefined;
   instances: readonly ServiceInstance[];
   /** Invalid instance records: each counts as an instance. */
@@ -67,8 +69,12 @@ export function progressOf(target: Target, observed: Observed): Progress {
   }
   const complete = status.ready + completed >= desired && status.updated === desired && others.length === 0 && observed.unreadable === 0;
   const isStopping = observed.replicas === 0 && instances.length > 0;
-  if (complete && !isStopping && rollout?.state !== 'progressing') return { state: 'done', text: counts };
-  return { state: 'waiting', text: `${counts}${why ? `: ${why}` : ''}`, ...advice };
+  const behind = instances.filter(
+    ({ secret_versions: has = [], state }) => state === 'ready' && observed.versions?.some((version) => !has.includes(version)),
+  );
+  if (complete && !isStopping && rollout?.state !== 'progressing' && behind.length === 0) return { state: 'done', text: counts };
+  const secrets = complete && behind.length > 0 ? `, ${behind.length} with a previous version of a secret` : '';
+  return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
 }
 
 /** Instances of other revisions, draining ones, and tasks of a previous job. Unmanaged services have no revision. */

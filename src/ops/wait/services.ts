@@ -4,6 +4,7 @@ import { isGlobal, replicasOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
+import { isReplacedInPlace } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
@@ -63,6 +64,7 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
     service: record?.modRevision,
     isJob: desired?.kind === 'job',
     ...(desired?.run && !isGlobal(desired) && { replicas: replicasOf(desired) }),
+    versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
     status: status?.ok ? (status.entry.record as ServiceStatus) : undefined,
     instances,
     unreadable,

@@ -1,6 +1,7 @@
 // Says in plain words what host access permits. Pure.
 // Guarantees: the result is one line without control characters. An access that is not known to be limited is not called limited: the words
 // inform an operator, and enforce nothing.
+import type { OthersSecret } from './grant-changes.ts';
 import { parseAccess } from './host-access.ts';
 
 const fullControl = 'full control of the machine';
@@ -117,6 +118,11 @@ function partsOf(access: string): [string, string] {
 /** `the Docker socket /run/docker.sock: full control of the machine` for `write:/run/docker.sock`. */
 export function describeHostAccess(access: string): string {
   return escapeInvisible(partsOf(access).join(': '));
+}
+
+/** A secret decides what an app does, like its command. */
+export function describeSecret({ created_by: person = 'an unknown person', is_new: isNew, name, version }: OthersSecret): string {
+  return escapeInvisible(`The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`);
 }
 
 /** Escapes characters with which a text could hide or reorder what an operator confirms. */

@@ -66,6 +66,7 @@ class World {
       reserved: nothingReserved,
       laterRevisions: false,
       isUndo: false,
+      othersSecrets: [],
       ...more,
     };
   }

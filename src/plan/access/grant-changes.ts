@@ -4,7 +4,7 @@
 import { canonicalJson, revisionOf } from '#model/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
-import { endingOf, healthNow } from '#plan/cluster/services/assignments.ts';
+import { inPlace } from '#plan/cluster/services/assignments.ts';
 import {
   accessForLater,
   type GrantGap,
@@ -87,6 +87,18 @@ export interface ServiceChange extends Requested {
   laterRevisions: boolean;
   /** `after` has the spec of a recorded revision, which a deployer may have written. */
   isUndo: boolean;
+  /** The versions in `after` whose values another person has chosen. */
+  othersSecrets: readonly OthersSecret[];
+}
+
+/** A version of a secret that the operator has not set. */
+export interface OthersSecret {
+  name: string;
+  version: string;
+  /** Absent if the version does not exist, or its record is invalid. */
+  created_by?: string;
+  /** The stored service does not have this version. */
+  is_new: boolean;
 }
 
 /** `keep` the grant as it is, `renew` it without a question, or `ask` an operator. */
@@ -99,14 +111,15 @@ export function gapAfter(change: ServiceChange): GrantGap | undefined {
 
 /** What an operator's change does to the grant. */
 export function grantVerdict(change: ServiceChange): GrantVerdict {
-  const { after, before, grant, isUndo, laterRevisions } = change;
+  const { after, before, grant, isUndo, laterRevisions, othersSecrets } = change;
   const requested = requestedWorkload(after, change);
   if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
   const isCovered = gapAfter(change) === undefined;
   if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
   const had = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
-    const isKnown = !isUndo || runGap(grant, requested) === undefined;
+    const isOwn = !isUndo && !othersSecrets.some((one) => one.is_new);
+    const isKnown = isOwn || runGap(grant, requested) === undefined;
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
   }
   const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
@@ -190,9 +203,10 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
   const running = assignments.flatMap((assignment) => {
     const workload = workloadOfAssignment(assignment, reserved);
     if (!isCovered(workload)) return [];
+    const updatedFrom = (service: Service): Workload => workloadOfAssignment(inPlace(service, assignment), reserved);
     // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
-    const follows = isConfirmed || (before !== undefined && isCovered(inPlace(before, assignment, reserved)));
-    return follows ? [workload, inPlace(after, assignment, reserved)] : [workload];
+    const follows = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
+    return follows ? [workload, updatedFrom(after)] : [workload];
   });
   if (!before) return running;
   const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [revisionOf(before), fromRevision];
@@ -203,11 +217,4 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
       return isCovered(withRecord(before)) ? [withRecord(before), withRecord(after)] : [];
     });
   return [...running, ...startable];
-}
-
-/** What an instance runs when the controller has updated its assignment from the service. */
-function inPlace(service: Service, assignment: Assignment, reserved: Reserved): Workload {
-  if (!assignment.managed || service.kind === 'job') return workloadOfAssignment(assignment, reserved);
-  const { pre_stop: _hook, ...rest } = assignment;
-  return workloadOfAssignment({ ...rest, ...endingOf(service), health: healthNow(service, assignment) }, reserved);
 }

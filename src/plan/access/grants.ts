@@ -7,6 +7,7 @@ import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
+import { withVersionsOf } from '#model/secrets.ts';
 import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
 import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 
@@ -74,7 +75,7 @@ export function workloadOfService(
   const protocol = calledProtocolOf(spec);
   const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
   return workloadOf(
-    spec.run,
+    withVersionsOf(spec.run, service.run),
     accessOf(service.name, spec.run, reserved, nameAccessOf(service, reserved)),
     spec.ports[spec.protocol],
     hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),

@@ -5,6 +5,7 @@ import type { CertificateAuthorities, IngressTable, Node, ServiceInstance, Servi
 import { parseKey } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { explain, type Explained, explainReason, type ReasonCode } from '#model/reasons.ts';
+import { describeVersions } from '#plan/secrets/versions.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/actions.ts';
 import { caAuditEntries } from '#plan/security/ca-record.ts';
 import { conditionEvents, eventId, type EventKind, type EventNote, type ReportedProblem } from '#plan/shared/event.ts';
@@ -206,7 +207,7 @@ function statusEvents({ action, tables }: Done): EventNote[] {
   if (!before) notes.push({ ...subject, ...explain('created', { desired: after.desired }) });
   else if (before.desired !== after.desired && tables.services.get(id)?.record.run)
     notes.push({ ...subject, ...explain('scaled', { from: before.desired, to: after.desired }) });
-  notes.push(...rolloutEvents(subject, before?.rollout, after.rollout), ...missedEvents(tables, id, before, after));
+  notes.push(...rolloutEvents(tables, subject, before?.rollout, after.rollout), ...missedEvents(tables, id, before, after));
   const reasons = (status: ServiceStatus | undefined): ReportedProblem[] =>
     (status?.blocked ?? []).map(({ reason, details, message, slot }) => ({
       type: reason,
@@ -221,6 +222,7 @@ function statusEvents({ action, tables }: Done): EventNote[] {
 }
 
 function rolloutEvents(
+  { revisions, services }: Done['tables'],
   subject: Pick<EventNote, 'kind' | 'id'>,
   before: ServiceStatus['rollout'],
   after: ServiceStatus['rollout'],
@@ -228,13 +230,19 @@ function rolloutEvents(
   if (!after || (before?.state === after.state && before.revision === after.revision && before.since === after.since)) return [];
   const { revision, from_revision: previous, state } = after;
   const details = { service: subject.id, revision, previous };
+  const restored = state === 'rolled_back' ? revisions.get(subject.id)?.get(previous ?? '')?.record.spec.run : undefined;
+  const secrets = describeVersions(restored, services.get(subject.id)?.record.run);
   const cause = after.message !== undefined && { cause: after.message };
   const same = before?.revision === revision && before.since === after.since;
   const notes: EventNote[] = [];
   // A rollout that ends within one pass needs a start event too.
   if (!same && state !== 'progressing' && state !== 'paused') notes.push({ ...subject, ...explain('rollout_started', details) });
   const resumed = same && before.state === 'paused' && state === 'progressing';
-  notes.push({ ...subject, ...explain(resumed ? 'rollout_resumed' : rolloutCodes[state], details), ...cause });
+  notes.push({
+    ...subject,
+    ...explain(resumed ? 'rollout_resumed' : rolloutCodes[state], { ...details, ...(secrets && { secrets }) }),
+    ...cause,
+  });
   return notes;
 }
 

@@ -34,6 +34,7 @@ export class PlanCache {
   readonly #services = new Map<string, SeenService>();
   #meta: Entry<ClusterMeta> | undefined;
   #reserved: Reserved | undefined;
+  #secretChanges = 0;
   #usable = false;
 
   /** The next plan skips nothing. */
@@ -51,6 +52,8 @@ export class PlanCache {
   begin(nodes: NodeViews, { memory, tables }: ClusterSnapshot, reserved: Reserved): void {
     this.#usable = tables.invalid.size === 0 && !nodes.massLoss && memory.avoidedPorts.size === 0;
     if (!this.#usable || tables.meta !== this.#meta || reserved !== this.#reserved) this.#forgetRest();
+    if (tables.secretChanges !== this.#secretChanges) this.#services.clear();
+    this.#secretChanges = tables.secretChanges;
     this.#reserved = reserved;
     this.#meta = tables.meta;
     if (!this.#usable) return;

@@ -1,5 +1,8 @@
-// Decides which versions of a secret are kept. Pure.
-import type { Secret } from '#model/generated.ts';
+// Decides which versions of a secret are kept, and which ones a service gets. Pure.
+import type { Run, Secret, Service } from '#model/generated.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+import { scopeOf, withVersionsOf } from '#model/secrets.ts';
+import type { UsedSecret } from './access.ts';
 
 type Versions = Secret['versions'];
 
@@ -19,4 +22,28 @@ export function nextVersions(
     .flatMap(({ version }) => (inUse.has(version) ? [] : [version]))
     .slice(-keptVersions);
   return { kept: all.filter(({ version }) => !dropped.includes(version)), dropped };
+}
+
+/** The service with the version that `choose` returns for each secret; undefined keeps it. */
+export function withVersions(service: Service, choose: (used: UsedSecret) => string | undefined): Service {
+  const { run, stack } = service;
+  if (!run?.secrets) return service;
+  const secrets = run.secrets.map((use) => {
+    const version = choose({ scope: scopeOf(stack), name: use.name, version: use.version });
+    return version === undefined ? use : { ...use, version };
+  });
+  return { ...service, run: { ...run, secrets } };
+}
+
+/** Why no instance can get a secret; undefined if its version is among `versions`, which are empty if it does not exist. */
+export function secretMissing({ name, scope, version }: UsedSecret, versions: readonly string[]): Reason<'secret_missing'> | undefined {
+  if (version !== undefined && versions.includes(version)) return undefined;
+  return reasonOf('secret_missing', { scope, name, lacks: versions.length === 0 ? 'secret' : 'version', version });
+}
+
+/** The versions with which a service runs a previous revision, for messages; undefined if it has no secrets. */
+export function describeVersions(previous: Run | undefined, requested: Run | undefined): string | undefined {
+  const uses = withVersionsOf(previous ?? {}, requested).secrets ?? [];
+  const text = [...new Set(uses.map(({ name, version = 'none' }) => `version ${version} of the secret ${name}`))].join(', ');
+  return text.length > 1000 ? `${text.slice(0, 1000)}…` : text || undefined;
 }

@@ -56,6 +56,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
       ...commandOf(service.run, request),
       ...(image !== undefined && { image }),
       ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
+      ...(run.secrets && { secrets: run.secrets.filter((use) => use.env === undefined || !Object.hasOwn(env ?? {}, use.env)) }),
       ...(user !== undefined && { user }),
       ...(workdir !== undefined && { working_dir: workdir }),
       ...(attach && { attached: true }),

@@ -55,7 +55,9 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
   const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
   const task = details?.['task'];
   const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
-  const advice = none?.advice ?? (task === undefined && reason !== 'grant_missing' && job ? dependencyAdvice(why, job) : undefined);
+  const advice =
+    none?.advice ??
+    (task === undefined && !['grant_missing', 'secret_missing'].includes(reason) && job ? dependencyAdvice(why, job) : undefined);
   why.block(what, explained, { retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }

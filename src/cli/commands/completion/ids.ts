@@ -9,6 +9,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { parseKey, prefixOf } from '#model/keys.ts';
+import { isUsable, secretName } from '#model/secrets.ts';
 import type { StoreContext } from '#cli/context.ts';
 import { cacheDirectory, clusterOf, type Environment, type GlobalFlags, resolveSettings } from '#cli/options.ts';
 import type { Records } from './line.ts';
@@ -50,7 +51,9 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
   };
   if (records === 'stack') return [...new Set(kvs.flatMap((kv) => serviceIn(kv)?.stack ?? []))];
   const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) => parseKey(clusterId, key));
-  return keys.flatMap((key) => (key?.kind === kind ? [Object.values(key.ids).join('/')] : []));
+  const ids = keys.flatMap((key) => (key?.kind === kind ? [Object.values(key.ids)] : []));
+  if (kind !== 'secret') return ids.map((all) => all.join('/'));
+  return ids.flatMap(([scope = '', name = '']) => (isUsable({ scope, name }) ? secretName({ scope, name }) : []));
 }
 
 /** The lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones count as new. */

@@ -36,6 +36,7 @@ const references: Readonly<Record<string, Reference>> = {
   source: only('service'),
   target: only('service'),
   grant: only('grant'),
+  secret: only('secret'),
   job: only('job'),
   stack: only('stack'),
   run: only('job-run'),

@@ -12,7 +12,7 @@ import { hashText } from '#plan/cluster/placement/node-usage.ts';
 import { deletionOf, endInstance } from '#plan/cluster/services/ending.ts';
 import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
 import { fateOf, restoreOrphan } from '#plan/cluster/services/orphans.ts';
-import { replaceTakenControl } from '#plan/cluster/services/sync-assignments.ts';
+import { passVersions, replaceTakenControl } from '#plan/cluster/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
 import { type BackoffRule, pauseMs } from '#plan/shared/backoff.ts';
 import { type Step, type Task, waitFor, wake } from './step.ts';
@@ -108,20 +108,22 @@ const startFailures = [
 /** These may end at any moment, or begin after a long image pull: the time counts from their report. */
 const startWaits = ['engine_unreachable', 'sidecar_pending', 'certificate_pending', 'network_pending', 'secret_pending'];
 
-/** Ends an attempt that can't start. */
+/** Passes on new versions of secrets, and ends an attempt that can't start. */
 function checkStart(step: Step, task: Task, view: InstanceView): void {
   const { node, record } = view;
   if (view.isEnding || (record.state === 'starting' && replaceTakenControl(step.pass.context, view))) return;
+  const { context, service, ungranted } = step.pass;
+  if (!ungranted && view.assignment && passVersions(context, service, view.assignment)) return;
   const isAlive = node.health === 'alive';
   const problem = isAlive ? reasonTextOf(record) : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
   if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);
   const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(view) : undefined;
   if (sinceMs === undefined) return;
   const isMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
-  if (!isMissing && step.pass.context.snapshot.nowMs - sinceMs < startPatienceMs)
+  if (!isMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
     return wake(step, sinceMs + startPatienceMs, `attempt ${task.attempts} of task ${task.index} fails if it has not started`);
   Object.assign(task, reasonFieldsOf(record));
-  endInstance(step.pass.context, view, isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`);
+  endInstance(context, view, isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`);
 }
 
 function failingSinceMs({ record }: InstanceView): number | undefined {

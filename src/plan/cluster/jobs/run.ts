@@ -12,6 +12,7 @@ import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
 import { endInstance } from '#plan/cluster/services/ending.ts';
+import { secretWait } from '#plan/cluster/services/secrets.ts';
 import { sameJson } from '#model/json.ts';
 import { advanceAttempt } from './attempt.ts';
 import { beginStep, type JobPass, type Step, type Task, wake } from './step.ts';
@@ -54,7 +55,7 @@ function deadlineOf({ pass, run }: Step): string | undefined {
 function begin(step: Step): void {
   const { pass, run } = step;
   const { context, service } = pass;
-  const wait = pass.ungranted ?? waitsForRun(step) ?? dependencyWait(context, service);
+  const wait = pass.ungranted ?? secretWait(context, service) ?? waitsForRun(step) ?? dependencyWait(context, service);
   if (wait) step.waits.push(wait);
   const revision = revisionOf(service);
   const spec = specOf(service);

@@ -1,6 +1,7 @@
 // Resolves what an agent needs to run one instance: when the instance is created, and in place if the service changes without a new
 // revision.
-// Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar and the recorded image digest may.
+// Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded image digest and the
+// versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { reservedService } from '#model/validation/rules.ts';
 import { calledName } from '#model/address.ts';
@@ -21,6 +22,7 @@ import {
 } from '#model/defaults.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
+import { withVersionsOf } from '#model/secrets.ts';
 import { needsSidecars } from '#plan/security/local-calls.ts';
 import { machinePortsOf } from '#model/publish.ts';
 import { portKeyOf } from '#plan/cluster/placement/ports.ts';
@@ -129,7 +131,7 @@ export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'no
 /** The managed assignment of a new instance that has its node, ports, slot and revision. */
 export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
   const { service, spec } = from;
-  const run = resolveRun(spec.run);
+  const run = resolveRun(withVersionsOf(spec.run, service.run));
   const protocol = calledProtocolOf(spec);
   const containerPort = abilitiesOf(run).hasOwnNetwork ? spec.ports[spec.protocol] : undefined;
   return {
@@ -263,6 +265,20 @@ function upstreamBind({ use, shared, addr, service }: Caller, called: string, fi
 export function healthNow(service: Service, { health, protocol }: Assignment): Assignment['health'] {
   const isAlike = (protocol === undefined) === (calledProtocolOf(service) === undefined);
   return isAlike ? healthFor(service, health, protocol) : health;
+}
+
+/** An assignment with the versions that its service requests now; the same object if they are equal. The caller must check the grant. */
+export function withRequestedVersions(service: Service, assignment: Assignment): Assignment {
+  const run = assignment.run && assignment.stack === service.stack ? withVersionsOf(assignment.run, service.run) : undefined;
+  return !run || run === assignment.run ? assignment : { ...assignment, run };
+}
+
+/** An assignment with the versions, the hooks and the probe of its service: what changes in place, as far as a grant covers it. */
+export function inPlace(service: Service, assignment: Assignment): Assignment {
+  const next = withRequestedVersions(service, assignment);
+  if (!assignment.managed || assignment.job || service.kind === 'job') return next;
+  const { pre_stop: _hook, ...rest } = next;
+  return { ...rest, ...endingOf(service), health: healthNow(service, assignment) };
 }
 
 /** The updated assignment; its identity and its run spec stay. */

@@ -6,6 +6,7 @@ import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Grant, Service } from '#model/generated.ts';
 import { type Explained, explain, explainReason } from '#model/reasons.ts';
+import { withVersionsOf } from '#model/secrets.ts';
 import {
   type GrantGap,
   grantMissing,
@@ -24,6 +25,7 @@ import type { InstanceSpec } from './assignments.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
 import { partsOf } from './instances.ts';
 import { imageOfRevision } from './revision-image.ts';
+import { secretWait } from './secrets.ts';
 import { clusterVolumesOf, type Reserved } from '#plan/access/reserved.ts';
 
 /** Why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
@@ -74,7 +76,8 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
     const isPrevious = service.kind !== 'job' && workloadOfService(service, context.reserved).spec !== workload.spec;
     return isPrevious ? { ...gap, lacks: 'revision' } : gap;
   });
-  return wait ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
+  const user = { ...service, run: withVersionsOf(spec.run, service.run) };
+  return wait ?? secretWait(context, user) ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
 }
 
 /** An instance that lost a volume to a grant may take an hour to stop, and write to it until then. */

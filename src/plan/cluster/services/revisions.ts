@@ -2,6 +2,7 @@
 // Guarantees: a revision in use is never deleted; the last requested revision has the highest number.
 import type { Entry } from '#model/entry.ts';
 import type { Service, ServiceRevision } from '#model/generated.ts';
+import { withVersionsOf } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { specOf } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
@@ -9,17 +10,20 @@ import type { ServiceParts } from './instances.ts';
 import type { RevisionImage } from './revision-image.ts';
 import type { RolloutDecision } from './rollout.ts';
 
-/** Updates the number of a revision, and whether it failed. */
+/** Updates the number of a revision, whether it failed, and the versions of secrets that change without a rollout. */
 function updateRevision(
   context: PlanContext,
   recorded: Entry<ServiceRevision>,
-  { failed, number }: { failed: boolean; number: number },
+  { failed, number, service }: { failed: boolean; number: number; service: Service },
 ): void {
   const { failed: wasFailed, ...rest } = recorded.record;
   const renumbered = number !== rest.number;
-  if (!renumbered && (wasFailed ?? false) === failed) return;
-  const next: ServiceRevision = { ...rest, number, ...(failed && { failed }) };
-  const why = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
+  const run = withVersionsOf(rest.spec.run, service.run);
+  const isSameResult = (wasFailed ?? false) === failed;
+  if (!renumbered && isSameResult && run === rest.spec.run) return;
+  const next: ServiceRevision = { ...rest, number, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
+  const why = isSameResult ? 'a secret has another version' : result;
   planAction(context, 'revision_record', recorded.key, renumbered ? 'the service asks for it again' : why, [replace(recorded, next)]);
 }
 
@@ -52,7 +56,7 @@ export function recordRevisions(recording: Recording): void {
     const created_at = timestamp(context.snapshot.nowMs);
     const record: ServiceRevision = { service: service.name, revision, number, created_at, ...image, spec };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
-  } else if (recorded) updateRevision(context, recorded, { failed, number });
+  } else if (recorded) updateRevision(context, recorded, { failed, number, service });
   const isUsed = (of: string): boolean =>
     of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);
   deleteOldRevisions(context, service.name, isUsed);

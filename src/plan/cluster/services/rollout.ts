@@ -7,6 +7,7 @@ import { updateOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
+import { describeVersions } from '#plan/secrets/versions.ts';
 import { type InstanceSpec, specOf } from './assignments.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;
@@ -113,8 +114,11 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
   const { auto_rollback: mayRollBack, deadline_s: deadlineS } = updateOf(service.record);
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
-  if (mayRollBack && previous !== undefined && revisions?.has(previous))
-    return { ...rollout, state: 'rolled_back', message: `${late}; the service returns to revision ${previous}` };
+  if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
+    const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
+    const message = `${late}; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
+    return { ...rollout, state: 'rolled_back', message };
+  }
   const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
   return { ...rollout, state: 'failed', message: `${late}; ${kept}` };
 }

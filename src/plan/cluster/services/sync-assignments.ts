@@ -4,7 +4,18 @@ import { portsTaken } from '#plan/cluster/placement/ports.ts';
 import { hasEveryPort, meshModeOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Service } from '#model/generated.ts';
-import { endingOf, healthNow, type InstanceSpec, managedAssignment, meshOf, refreshed, specOf, withLocalPorts } from './assignments.ts';
+import {
+  endingOf,
+  healthNow,
+  inPlace,
+  type InstanceSpec,
+  managedAssignment,
+  meshOf,
+  refreshed,
+  specOf,
+  withLocalPorts,
+  withRequestedVersions,
+} from './assignments.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, type PlanContext, replace } from '#plan/cluster/context.ts';
@@ -14,6 +25,7 @@ import { needsSidecars } from '#plan/security/local-calls.ts';
 import { grantWait } from './grants.ts';
 import type { InstanceView, ServiceParts } from './instances.ts';
 import type { RolloutDecision } from './rollout.ts';
+import { secretWait } from './secrets.ts';
 
 interface Checked {
   service: Entry<Service>;
@@ -35,7 +47,7 @@ export function keepUpToDate(
   for (const view of parts.instances) {
     if (view.isEnding || view.gone || view.staysAsIs || view.failedWithNode || !view.node.entry) continue;
     if (!view.assignment) assignAgain(context, view, decision);
-    else refresh(context, entry, view, view.assignment);
+    else if (!passVersions(context, entry.record, view.assignment)) refresh(context, entry, view, view.assignment);
   }
 }
 
@@ -68,7 +80,18 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
   planAction(context, 'assignment_write', assignment.key, reason, [replace(assignment, next), ...portsWrite(view, next)]);
 }
 
-/** Plans another control port for a task that can't start with its own; nothing else of a task ever changes. Returns whether it does. */
+/** Plans the versions of secrets that change without a rollout, if they exist and the grant covers them. Returns whether it does. */
+export function passVersions(context: PlanContext, service: Service, assignment: Entry<Assignment>): boolean {
+  const next = withRequestedVersions(service, assignment.record);
+  if (next === assignment.record || secretWait(context, next)) return false;
+  // A grant covers the versions together with the hooks and the probe that were applied with them.
+  const candidates = [next, inPlace(service, assignment.record)];
+  const granted = candidates.find((one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)));
+  if (granted) planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [replace(assignment, granted)]);
+  return granted !== undefined;
+}
+
+/** Plans another control port for a task that can't start with its own. Returns whether it does. */
 export function replaceTakenControl(context: PlanContext, view: InstanceView): boolean {
   const { assignment, node, record: instance } = view;
   const taken = assignment?.record.mesh.control;

@@ -7,6 +7,7 @@ import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
 import type * as t from '#model/generated.ts';
 import { isReportedKind, parseKey } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
+import { secretKey } from '#model/secrets.ts';
 import { boundedInstanceReport, boundedNodeReport } from '#plan/cluster/reports/bounds.ts';
 
 /** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
@@ -17,6 +18,8 @@ export interface ClusterTables {
   readonly liveness: Map<string, Entry<t.Liveness>>;
   readonly services: Map<string, Entry<t.Service>>;
   readonly grants: Map<string, Entry<t.Grant>>;
+  /** By `secretKey`. */
+  readonly secrets: Map<string, Entry<t.Secret>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
   /** What sidecars read of services. */
   readonly targets: Map<string, Entry<t.CallTarget>>;
@@ -54,6 +57,7 @@ export interface ClusterTables {
   changes: number;
   /** Changes of records that determine the virtual addresses of services. */
   nameChanges: number;
+  secretChanges: number;
 }
 
 /** Everything below `reports/ID/` that the planner reads. */
@@ -154,6 +158,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     liveness: new Map(),
     services: new Map(),
     grants: new Map(),
+    secrets: new Map(),
     statuses: new Map(),
     targets: new Map(),
     instances: new Map(),
@@ -175,6 +180,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     touched: new Map(),
     changes: 0,
     nameChanges: 0,
+    secretChanges: 0,
   };
 }
 
@@ -222,6 +228,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'grant':
       tables.grants.set(parsed.entry.record.service, parsed.entry);
       return;
+    case 'secret':
+      tables.secrets.set(secretKey(parsed.entry.record), parsed.entry);
+      return;
     case 'service-status':
       tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
       return;
@@ -244,18 +253,6 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'job-run':
       nest(tables.jobRuns, parsed.entry.record.service, parsed.entry.record.run_id, parsed.entry);
       return;
-    case 'service-certificate':
-      tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
-      return;
-    case 'issued-certificate':
-      nest(tables.issued, parsed.ids['service'] ?? '', parsed.entry.record.node_id, parsed.entry);
-      return;
-    case 'node-certificate':
-      tables.nodeBindings.set(parsed.ids['node_id'] ?? '', parsed.entry);
-      return;
-    case 'revoked-certificate':
-      tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
-      return;
     case 'volume':
       nest(tables.volumes, parsed.entry.record.service, parsed.entry.record.slot, parsed.entry);
       return;
@@ -270,6 +267,25 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       return;
     case 'controller':
       tables.controllers.set(parsed.entry.record.controller_id, parsed.entry);
+      return;
+    default:
+      putCertificate(tables, parsed);
+  }
+}
+
+function putCertificate(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
+  switch (parsed.kind) {
+    case 'service-certificate':
+      tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
+      return;
+    case 'issued-certificate':
+      nest(tables.issued, parsed.ids['service'] ?? '', parsed.entry.record.node_id, parsed.entry);
+      return;
+    case 'node-certificate':
+      tables.nodeBindings.set(parsed.ids['node_id'] ?? '', parsed.entry);
+      return;
+    case 'revoked-certificate':
+      tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
       return;
     default:
       return;
@@ -321,6 +337,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'liveness') tables.liveness.delete(node);
   else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
   else if (kind === 'grant') tables.grants.delete(service);
+  else if (kind === 'secret') tables.secrets.delete(secretKey({ scope: ids['scope'] ?? '', name: ids['name'] ?? '' }));
   else if (kind === 'service-status') tables.statuses.delete(service);
   else if (kind === 'call-target') tables.targets.delete(service);
   else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
@@ -343,6 +360,7 @@ const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'polic
 
 function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
   if (naming.has(kind)) tables.nameChanges++;
+  if (kind === 'secret') tables.secretChanges++;
   const service = kind === 'service' ? ids['name'] : ids['service'];
   if (service !== undefined) tables.touched.set(service, ++tables.changes);
 }

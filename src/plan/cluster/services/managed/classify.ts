@@ -80,6 +80,7 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
   const { assignment, mayServe, record, restored } = view;
   if (restored) return 'its record was deleted by hand';
   if (decision.isOutdated(record.revision, mayServe)) return `the service should run revision ${decision.target.revision}`;
+  if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack) return 'it has the secrets of another stack';
   if (assignment) return fitsNode(assignment.record, record, service, node) ? undefined : 'mesh_mode or an address of its node changed';
   return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';
 }

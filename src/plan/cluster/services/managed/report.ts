@@ -2,6 +2,7 @@
 // Guarantees: the image digests that nodes report are compared, and decide nothing.
 import { explain } from '#model/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/cluster/status.ts';
+import { secretWait } from '#plan/cluster/services/secrets.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** The status of the service. Also adds what blocks it, and its timers, to the plan. */
@@ -12,6 +13,9 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
   const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
+  // Also if no instance is due, or the rollout has failed because of it.
+  const missing = secretWait(context, entry.record);
+  if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
   for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
   reportTimers(managed);
   const images = imagesOf(managed);

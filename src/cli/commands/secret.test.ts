@@ -1,0 +1,174 @@
+// Secrets on the command line, with a real vault over a simulated store.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { revisionOf } from '#model/digest.ts';
+import type { Grant, Run, SecretUse, Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+import { vaultOf } from '#ops/testing/secrets.ts';
+import { requestGap, workloadOfService } from '#plan/access/grants.ts';
+import { nothingReserved } from '#plan/access/reserved.ts';
+import { specOf } from '#plan/cluster/services/assignments.ts';
+import type { TestContext } from '#cli/testing/context.ts';
+import { answering, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
+
+const serviceOf = (name: string, use: Partial<SecretUse> = {}, more: Run = {}) => ({
+  kind: 'Service',
+  name,
+  run: { image: 'app:1', secrets: [{ name: 'token', ...use }], ...more },
+});
+const apply = (context: TestContext, documents: readonly object[], ...flags: string[]) =>
+  run(context, ['apply', '-f', '-', ...flags], { input: JSON.stringify(documents) });
+const set = (context: TestContext, input: string | Buffer, ...flags: string[]) =>
+  run(context, ['secret', 'set', 'token', '--from-file', '-', ...flags], { input });
+
+async function stored<R = Service>(context: TestContext, name: string, kind: 'service' | 'grant' = 'service'): Promise<R> {
+  return JSON.parse((await context.store.get(keyOf('demo', kind, name))).kv?.value ?? 'null') as R;
+}
+
+/** The value of the version that a service names. */
+async function valueIn(context: TestContext, name: string): Promise<string> {
+  const version = (await stored(context, name)).run?.secrets?.[0]?.version ?? 'none';
+  return (await run(context, ['secret', 'show', 'token', version]))[1];
+}
+
+async function withToken(...documents: object[]): Promise<TestContext> {
+  const context = await cluster();
+  await set(context, 'one');
+  if (documents.length > 0) await expect(apply(context, documents, '--allow-host-access'), 0, /created/);
+  return context;
+}
+
+test('a value comes from stdin, a question or a random source, and show prints its exact bytes', async () => {
+  const context = await cluster();
+  const bytes = Buffer.from([0, 255, 10, 128]);
+  await expect(set(context, bytes, '--stack', 'shop'), 0, /^secret\/shop\/token created\n$/);
+  assert.deepEqual(await run(context, ['secret', 'show', 'shop/token']), [0, bytes.toString('latin1')]);
+  await expect(run(context, ['secret', 'show', 'token']), 1, /does not exist/);
+  const asking = answering(context, (_question, isSecret) => Promise.resolve(`hidden ${isSecret}`));
+  await run(asking, ['secret', 'create', 'typed']);
+  assert.deepEqual(await run(context, ['secret', 'show', 'typed']), [0, 'hidden true']);
+  await expect(run(context, ['secret', 'create', 'typed', '--generate']), 4, /exists already.*secret set typed/);
+  await run(context, ['secret', 'set', 'typed', '--generate']);
+  await expect(run(context, ['secret', 'show', 'typed']), 0, /^[0-9a-f]{48}$/);
+});
+
+test('a missing or empty value is refused, and one among the arguments is not repeated', async () => {
+  const context = await cluster();
+  await expect(run(context, ['secret', 'create', 'token']), 2, /value is missing/);
+  await expect(set(context, ''), 2, /value is empty/);
+  for (const args of [['token', 'hunter2'], ['token=hunter2']])
+    assert.doesNotMatch(await expect(run(context, ['secret', 'create', ...args]), 2, /argument|invalid/), /hunter2/);
+  await expect(run(context, ['secret', 'list', '-o', 'json']), 0, /^\[\]/);
+});
+
+test('apply, diff, put, edit and job run refuse a missing secret or version, and name the command', async () => {
+  const context = await withToken(serviceOf('web'));
+  const input = JSON.stringify({ ...serviceOf('shop-web'), stack: 'shop' });
+  for (const args of [['apply'], ['diff'], ['put', 'service']])
+    await expect(run(context, [...args, '-f', '-'], { input }), 2, /photoncloud-ctl secret create token --stack shop$/);
+  assert.equal(await stored(context, 'shop-web'), null);
+  await expect(apply(context, [serviceOf('web', { version: 'a'.repeat(16) })]), 2, /needs version a{16} of secret\/token/);
+  await putAs(context, keyOf('demo', 'service', 'task'), {
+    ...serviceOf('task', { name: 'other' }),
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+  });
+  await expect(run(context, ['job', 'run', 'task']), 2, /secret create other$/);
+  await run(context, ['edit', 'service', 'task'], { env: { EDITOR: 'sed -i s/other/token/' } });
+  assert.equal(await valueIn(context, 'task'), 'one');
+});
+
+test('set updates all users and says what that does; the same manifest and the same value change nothing', async () => {
+  const users = [serviceOf('api', { env: 'TOKEN' }), serviceOf('proxy', { on_change: 'signal' })];
+  const context = await withToken(...users);
+  await expect(apply(context, users), 0, /^service\/api unchanged\nservice\/proxy unchanged\n$/);
+  await expect(set(context, 'two'), 0, /token updated\nservice\/api updated: a rollout restarts.*\nservice\/proxy updated: .* a signal\n$/);
+  assert.deepEqual([await valueIn(context, 'api'), await valueIn(context, 'proxy')], ['two', 'two']);
+  await expect(apply(context, users), 0, /^service\/api unchanged\nservice\/proxy unchanged\n$/);
+  await expect(set(context, 'two'), 0, /^(\S+ unchanged\n){3}$/);
+  await expect(run(context, ['secret', 'list']), 0, /USED BY\ntoken +- +[0-9a-f]{16} .* anna@ops-1 +api, proxy\n$/);
+  await expect(run(context, ['secret', 'history', 'token']), 0, /api, proxy\n[0-9a-f]{16} .*anna@ops-1 +-\n$/);
+});
+
+test('a second set completes an interrupted one', async () => {
+  const context = await withToken(serviceOf('web'));
+  await vaultOf(context).put({ scope: '_', name: 'token', value: Buffer.from('two') }, context.operator);
+  assert.equal(await valueIn(context, 'web'), 'one');
+  await expect(set(context, 'two'), 0, /token unchanged\nservice\/web updated/);
+  assert.equal(await valueIn(context, 'web'), 'two');
+});
+
+test('set --wait ends when each instance has reported the new file', async () => {
+  const context = await withToken(serviceOf('web', { on_change: 'signal' }));
+  const report = async (): Promise<void> => {
+    const versions = [(await stored(context, 'web')).run?.secrets?.[0]?.version];
+    const instance = {
+      instance_id: 'web-0',
+      service: 'web',
+      node_id: 'a',
+      ip: '10.0.0.1',
+      port: 80,
+      state: 'ready',
+      secret_versions: versions,
+    };
+    await putAs(context, keyOf('demo', 'instance', 'web', 'web-0'), instance);
+  };
+  const status = { service: 'web', observed_mod_revision: 1000, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', 'web'), status);
+  await report();
+  await expect(settle(context, set(context, 'two', '--wait=2s')), 3, /1 with a previous version of a secret/);
+  await report();
+  await expect(settle(context, set(context, 'two', '--wait=2s')), 0);
+});
+
+test('no command deletes or overwrites a secret that is in use', async () => {
+  const context = await withToken(serviceOf('web'));
+  await expect(run(context, ['secret', 'delete', 'token']), 4, /in use by service\/web/);
+  for (const verb of ['delete', 'edit', 'put'])
+    for (const kind of ['secret', 'secret-value']) await expect(run(context, [verb, kind, '_/token', '--force']), 2, /secret delete NAME/);
+  await run(context, ['delete', 'service', 'web']);
+  await expect(run(context, ['secret', 'delete', 'token']), 0, /secret\/token deleted/);
+});
+
+test('a grant follows the versions that its operator sets, and those of others only after a question', async () => {
+  for (const mode of ['restart', 'signal', 'none'] as const) {
+    const web = serviceOf('web', { on_change: mode }, { privileged: true });
+    const context = await withToken(web);
+    await expect(set(deployerOf(context), 'evil'), 2, /only an operator can grant it; nothing was written/);
+    assert.deepEqual(await run(context, ['secret', 'show', 'token']), [0, 'one']);
+    await expect(set(context, 'two'), 0, /grant\/web updated/);
+    const service = await stored(context, 'web');
+    assert.equal(requestGap(await stored<Grant>(context, 'web', 'grant'), service, workloadOfService(service, nothingReserved)), undefined);
+    // A deployer can call the controller itself.
+    await vaultOf(context).put({ scope: '_', name: 'token', value: Buffer.from('evil') }, 'mallory');
+    await expect(apply(context, [web]), 2, /The secret token changes to version [0-9a-f]{16}, which mallory has set/);
+    assert.equal(await valueIn(context, 'web'), 'two');
+    await expect(apply(context, [web], '--allow-host-access'), 0, /grant\/web updated/);
+  }
+});
+
+test('set shows all of a stored service before the operator grants it', async () => {
+  const context = await withToken();
+  const web = { ...serviceOf('web', {}, { privileged: true, command: ['evil'] }), kind: undefined, ports: {}, protocol: 'tcp' };
+  await putAs(context, keyOf('demo', 'service', 'web'), web);
+  await expect(set(context, 'two'), 2, /"evil"/);
+});
+
+test('an undo names its versions: those of the revision, unless they change without a rollout', async () => {
+  const secrets = [{ name: 'token' }, { name: 'token', target: 'live', on_change: 'signal' as const }];
+  const context = await withToken(serviceOf('web', {}, { secrets }));
+  const first = await stored(context, 'web');
+  const revision = revisionOf(first) ?? '';
+  const recorded = { service: 'web', revision, number: 1, created_at: '2026-01-01T00:00:00Z', spec: specOf(first) };
+  await putAs(context, keyOf('demo', 'revision', 'web', revision), recorded);
+  await set(context, 'two');
+  const second = await stored(context, 'web');
+  const [one, two] = [first, second].map((service) => service.run?.secrets?.[0]?.version);
+  const versions = `uses version ${one} of the secret token, not the current one\n +uses version ${two} of the secret token\n`;
+  await expect(run(context, ['rollout', 'undo', 'web']), 0, new RegExp(versions));
+  await apply(context, [serviceOf('web', {}, { secrets: [] })]);
+  await run(context, ['secret', 'delete', 'token']);
+  await expect(run(context, ['rollout', 'undo', 'web']), 2, /secret create token/);
+});

@@ -1,0 +1,83 @@
+// Stores values of secrets, and writes their versions into the services that use them.
+// Guarantees: checks all services and their grants before it stores a value. The same call again completes an interrupted one.
+import type { Service } from '#model/generated.ts';
+import { keyOf } from '#model/keys.ts';
+import { type SecretContent, type SecretId, secretKey, secretName, type SecretVersionId } from '#model/secrets.ts';
+import { type Change, subjectOf } from '#ops/apply/change.ts';
+import type { Manifest } from '#ops/apply/manifest.ts';
+import { planChanges, writeChanges } from '#ops/apply/write.ts';
+import type { OpContext } from '#ops/context.ts';
+import { confirmedGrants } from '#ops/grants/plan.ts';
+import type { Consent } from '#ops/grants/requests.ts';
+import { nameOf } from '#ops/records/kinds.ts';
+import { entryOf, listKind, readOne } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { withVersions } from '#plan/secrets/versions.ts';
+import { isOneOff } from '#plan/stacks/one-off.ts';
+import type { Secrets } from './context.ts';
+
+/** What `writeSecrets` writes. */
+export interface SecretsPlan {
+  values: (SecretContent & SecretVersionId & { current: string | undefined })[];
+  /** The manifests, then the other services that use the secrets. */
+  changes: Change[];
+}
+
+/** Writes nothing. Throws as `planChanges` and `Secrets`. */
+export async function planSecrets(
+  context: OpContext,
+  secrets: Secrets,
+  contents: readonly SecretContent[],
+  manifests: readonly Manifest[] = [],
+): Promise<SecretsPlan> {
+  const versions = await secrets.versionsOf(contents);
+  const values = await Promise.all(
+    contents.map(async (content, at) => ({ ...content, version: versions[at] ?? '', current: await currentVersion(context, content) })),
+  );
+  const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
+  const next = new Map(supplied.map((one) => [secretKey(one), one.version]));
+  const users = (await listKind(context, 'service')).flatMap((found): Manifest[] => {
+    const { key = '', modRevision: readAt = 0, record } = entryOf(found) ?? {};
+    const service = record as Service | undefined;
+    if (!service || isOneOff(service) || manifests.some((one) => one.key === key)) return [];
+    if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
+    const name = nameOf('service', [service.name]);
+    const updated = withVersions(service, (used) => next.get(secretKey(used)));
+    return [{ kind: 'service', ids: [service.name], key, name, where: name, record: updated, readAt, isStored: true }];
+  });
+  const [given, others] = [
+    await planChanges(context, manifests, { supplied }),
+    await planChanges(context, users, { supplied, whole: true }),
+  ];
+  return { values, changes: [...given, ...others] };
+}
+
+async function currentVersion(context: OpContext, { name, scope }: SecretId): Promise<string | undefined> {
+  const found = await readOne(context, 'secret', [scope, name]);
+  return found?.ok && found.kind === 'secret' ? found.entry.record.versions[0]?.version : undefined;
+}
+
+/** A secret as the results of operations name it. */
+export function recordOfSecret({ clusterId }: OpContext, id: SecretId): Pick<Written, 'kind' | 'id' | 'key'> {
+  return { kind: 'secret', id: secretName(id), key: keyOf(clusterId, 'secret', id.scope, id.name) };
+}
+
+/** Returns the secrets, then as `writeChanges`. Throws as `confirmedGrants` and `Secrets.put`. */
+export async function writeSecrets(
+  context: OpContext,
+  secrets: Secrets,
+  { changes, values }: SecretsPlan,
+  { isNew, ...consent }: Consent & { isNew?: boolean },
+): Promise<Written[]> {
+  const grants = await confirmedGrants(context, changes.filter(isDue).map(subjectOf), consent);
+  const stored: Written[] = [];
+  for (const value of values) {
+    const { changed } = await secrets.put(value, isNew);
+    stored.push({ ...recordOfSecret(context, value), action: value.current === undefined ? 'created' : changed ? 'updated' : 'unchanged' });
+  }
+  return [...stored, ...(await writeChanges(context, changes, consent, grants))];
+}
+
+/** A service that has the version already may lack its grant for another reason. */
+const isDue = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isStored;

@@ -1,0 +1,124 @@
+// Creates, changes, lists, reads and deletes secrets. Values are in base64.
+// Each operation throws `invalid_argument` for an invalid name; those that need a controller also throw as `Secrets`.
+import { replicasOf, updateOf } from '#model/defaults.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Secret, Service } from '#model/generated.ts';
+import { secretCommand } from '#model/reasons/commands.ts';
+import {
+  isReplacedInPlace,
+  isUsable,
+  parseSecretId,
+  type SecretId,
+  secretKey,
+  type SecretName,
+  secretTitle,
+  stackOfScope,
+} from '#model/secrets.ts';
+import type { OpContext } from '#ops/context.ts';
+import type { Consent } from '#ops/grants/requests.ts';
+import { readValid } from '#ops/records/change.ts';
+import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { planSecrets, recordOfSecret, writeSecrets } from './change.ts';
+import { type SecretsContext, withSecrets } from './context.ts';
+
+/** The input of `setSecret`. */
+export interface SetInput extends SecretName, Consent {
+  value: string;
+  /** Throws `already_exists` instead of changing a secret. */
+  isNew?: boolean;
+}
+
+/** What a new version does to a service. `later`: only new instances get it. */
+export type Effect = 'restart' | 'paused' | 'signal' | 'file' | 'later';
+
+/** Makes a value the current version, also in the services that use the secret. Returns the secret, then them. Throws `GrantNeeded`. */
+export async function setSecret(context: SecretsContext, input: SetInput): Promise<(Written & { effect?: Effect })[]> {
+  const id = parseSecretId(input);
+  await checkExists(context);
+  if (input.isNew && (await readOne(context, 'secret', [id.scope, id.name])))
+    throw new PhotonError('already_exists', 'exists already', {
+      where: secretTitle(id),
+      next: `To change it: ${secretCommand('set', id)}`,
+    });
+  return withSecrets(context, async (secrets) => {
+    const plan = await planSecrets(context, secrets, [{ ...id, value: Buffer.from(input.value, 'base64') }]);
+    const effects = new Map(plan.changes.map(({ manifest, record }) => [manifest.key, effectOn(record as Service, id)]));
+    return (await writeSecrets(context, secrets, plan, input)).map((one) => {
+      const effect = one.action === 'updated' ? effects.get(one.key) : undefined;
+      return { ...one, ...(effect && { effect }) };
+    });
+  });
+}
+
+function effectOn(service: Service, { name }: SecretId): Effect {
+  const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
+  const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
+  if (replicasOf(service) === 0 && service.kind !== 'job' && service.mode !== 'global') return 'later';
+  if (has('restart')) return service.kind === 'job' ? 'later' : updateOf(service).paused ? 'paused' : 'restart';
+  if (has('signal')) return 'signal';
+  return uses.some(isReplacedInPlace) ? 'file' : 'later';
+}
+
+/** A version of a secret, and the services that request it. */
+export interface ListedVersion extends Readonly<Secret['versions'][number]> {
+  services: string[];
+}
+
+/** A secret with its current version, and the services that use any. */
+export interface ListedSecret extends ListedVersion {
+  name: string;
+  stack?: string;
+}
+
+async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
+  const services = (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
+  const uses = Map.groupBy(
+    services.flatMap((service) => secretsOf(service).map((used) => ({ ...used, service: service.name }))),
+    secretKey,
+  );
+  return (id, version) => {
+    const found = (uses.get(secretKey(id)) ?? []).filter((use) => version === undefined || use.version === version);
+    return [...new Set(found.map(({ service }) => service))];
+  };
+}
+
+/** The secrets that services can use; with `stack`, only its own. Needs no controller. */
+export async function listSecrets(context: OpContext, { stack: only }: Pick<SecretName, 'stack'>): Promise<ListedSecret[]> {
+  await checkExists(context);
+  const [found, servicesOf] = await Promise.all([listKind(context, 'secret'), readUses(context)]);
+  return found.flatMap((one) => {
+    const secret = entryOf(one)?.record as Secret | undefined;
+    const [current] = secret?.versions ?? [];
+    if (!secret || !current || !isUsable(secret) || (only !== undefined && secret.scope !== only)) return [];
+    const stack = stackOfScope(secret.scope);
+    return { name: secret.name, ...(stack !== undefined && { stack }), ...current, services: servicesOf(secret) };
+  });
+}
+
+/** The kept versions, the current one first. Needs no controller. Throws `not_found`. */
+export async function secretHistory(context: OpContext, input: SecretName): Promise<ListedVersion[]> {
+  const id = parseSecretId(input);
+  if (!(await readOne(context, 'secret', [id.scope, id.name])))
+    throw new PhotonError('not_found', 'does not exist', { where: secretTitle(id), next: 'List the secrets: photoncloud-ctl secret list' });
+  const [{ record }, servicesOf] = await Promise.all([readValid(context, 'secret', [id.scope, id.name]), readUses(context)]);
+  return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
+}
+
+/** A value, by default the current one. The read is audited. */
+export async function showSecret(
+  context: SecretsContext,
+  input: SecretName & { version?: string | undefined },
+): Promise<{ version: string; value: string }> {
+  const id = parseSecretId(input);
+  const { value, version } = await withSecrets(context, (secrets) => secrets.read(id, input.version));
+  return { version, value: value.toString('base64') };
+}
+
+/** Deletes all versions. Throws `conflict` if the secret is in use. */
+export async function deleteSecret(context: SecretsContext, input: SecretName): Promise<Written[]> {
+  const id = parseSecretId(input);
+  await withSecrets(context, (secrets) => secrets.delete(id));
+  return [{ ...recordOfSecret(context, id), action: 'deleted' }];
+}

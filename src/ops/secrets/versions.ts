@@ -1,0 +1,44 @@
+// Writes the versions of secrets into services, and checks that they exist. Needs no controller.
+import { PhotonError } from '#model/errors.ts';
+import type { Secret, Service } from '#model/generated.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import { explainReason } from '#model/reasons.ts';
+import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
+
+/** The versions of a secret, the current one first; empty if it does not exist. */
+export type VersionsOf = (id: SecretId) => string[];
+
+/** Reads the secrets that these services can use. `supplied`: versions that count as current, because the operation stores them. */
+export async function readVersions(
+  context: OpContext,
+  services: readonly Service[],
+  supplied: readonly SecretVersionId[] = [],
+): Promise<VersionsOf> {
+  const scopes = new Set(services.flatMap(secretsOf).map(({ scope }) => scope));
+  const found = await Promise.all([...scopes].map((scope) => listKind(context, 'secret', [scope])));
+  const stored = found.flat().flatMap((one) => (entryOf(one)?.record as Secret | undefined) ?? []);
+  const all = [...supplied, ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version })))];
+  const byKey = Map.groupBy(all, secretKey);
+  return (id) => (byKey.get(secretKey(id)) ?? []).map(({ version }) => version);
+}
+
+/** The service with the current version of each secret for which it names none. Throws as `checkVersions`. */
+export function pinVersions(service: Service, versionsOf: VersionsOf): Service {
+  const pinned = withVersions(service, (used) => used.version ?? versionsOf(used)[0]);
+  checkVersions(pinned, versionsOf);
+  return pinned;
+}
+
+/** Throws `invalid_argument` if a secret of the service, or its version, does not exist. */
+export function checkVersions(service: Service, versionsOf: VersionsOf): void {
+  const [missing] = secretsOf(service).flatMap((used) => secretMissing(used, versionsOf(used)) ?? []);
+  if (missing)
+    throw new PhotonError('invalid_argument', `${explainReason(missing).message}; nothing was written`, {
+      where: `service/${service.name}`,
+      next: nextStep(missing.code, {}, missing.details),
+    });
+}

@@ -19,6 +19,8 @@ export interface ServedService {
   problems: string[];
   /** Listen addresses that another process uses. */
   taken: string[];
+  /** TCP and UDP routes that do not listen, such as `5432/tcp`: why not. Absent if there are none. */
+  closed_streams?: Record<string, string> | undefined;
 }
 
 export interface InboundCount {

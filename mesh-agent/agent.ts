@@ -147,6 +147,7 @@ export class MeshAgent implements Serving {
         trusts: running?.trusts ?? [],
         problems: this.problemsOf(service),
         taken: [...(running?.taken() ?? []), ...(this.#names?.taken() ?? [])],
+        closed_streams: running?.closedStreams(),
       };
     });
   }

@@ -74,6 +74,20 @@ export const schema: ConfigSchema = {
         ['service', 'bind'],
       ),
     },
+    stream: {
+      type: 'array',
+      default: [],
+      items: table(
+        {
+          listen: port,
+          protocol: { enum: ['tcp', 'udp'], default: 'tcp' },
+          service: label,
+          port,
+          addresses: { type: 'array', items: { type: 'string', format: 'ip' }, default: [] },
+        },
+        ['listen', 'service'],
+      ),
+    },
     cluster: table(
       {
         cluster_id: label,

@@ -30,6 +30,7 @@ import type { AddressTable, StackNames } from './names/address-table.ts';
 import type { NamesOfCaller } from './names/dns-server.ts';
 import { Outbound } from './outbound/listener.ts';
 import { LocalConnections, openLocalPort } from './outbound/local-connections.ts';
+import { Streams } from './streams/streams.ts';
 
 export interface ServicePorts {
   discovery: Discovery;
@@ -73,6 +74,7 @@ export class MeshService {
   readonly #client: Client;
   readonly #calls: Calls;
   readonly #outbound: Outbound;
+  readonly #streams: Streams;
   /** By `inboundName`. */
   readonly #inbound = new Map<string, Inbound>();
   /** These, and the ports that still close. */
@@ -107,7 +109,10 @@ export class MeshService {
     const shared = { ...ports, service: config.name, clusterId, log: this.#log };
     this.#calls = new Calls({ ...shared, environment, identity: () => this.#identity, settings, ownHosts: () => this.#ownHosts() });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
-    this.#outbound = new Outbound({ ...shared, stackNames, client: this.#client, calls: this.#calls, accessLog: this.#accessLog });
+    const outboundOf = (client: Client): Outbound =>
+      new Outbound({ ...shared, stackNames, client, calls: this.#calls, accessLog: this.#accessLog });
+    this.#outbound = outboundOf(this.#client);
+    this.#streams = new Streams({ ...shared, outboundFor: (route) => outboundOf(ports.clients.of(`${config.name} ${route}`)) });
     this.#subscription = ports.discovery.onChange((service) => this.#discovered(service));
   }
 
@@ -141,6 +146,10 @@ export class MeshService {
   /** Listen addresses that another process uses, and whose callers reach that process. */
   taken(): string[] {
     return [...this.#portProblems.values()].flatMap(({ taken }) => taken ?? []);
+  }
+
+  closedStreams(): Record<string, string> | undefined {
+    return this.#streams.closed(this.#config.streams);
   }
 
   /** The inbound ports of an instance, or of all instances. */
@@ -198,6 +207,7 @@ export class MeshService {
     // Also without instances: its own record says to which stack it belongs.
     this.#unpin ??= this.#ports.discovery.pin(config.name);
     await this.#listenInTurn();
+    await this.#streams.apply(config.streams);
     this.#calls.changed();
     this.#recheck();
   }
@@ -288,7 +298,8 @@ export class MeshService {
     this.#outbound.leave(withinMs);
     // Closes idle connections that were kept for further calls.
     this.#calls.close();
-    await Promise.all([this.#byName.closed(), ...[...this.#listeners.values()].map(({ leave }) => leave(withinMs))]);
+    const left = [...this.#listeners.values()].map(({ leave }) => leave(withinMs));
+    await Promise.all([this.#byName.closed(), this.#streams.leave(withinMs), ...left]);
   }
 
   /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */
@@ -301,7 +312,7 @@ export class MeshService {
     this.#closed = true;
     this.#retry?.cancel();
     this.#unpin?.();
-    const stopped = [...this.#listeners.values()].map(({ stop }) => stop(drainMs));
+    const stopped = [...[...this.#listeners.values()].map(({ stop }) => stop(drainMs)), this.#streams.close(drainMs)];
     this.#listeners.clear();
     const { clock } = this.#ports;
     const deadline = clock.after(drainMs, () => this.#calls.abort());

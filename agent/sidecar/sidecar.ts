@@ -237,6 +237,7 @@ interface AdminService {
   trusts: unknown;
   problems: (string | { message?: string })[];
   taken: unknown;
+  closed_streams?: object;
 }
 
 // These throw for a value of another type: a sidecar that was taken over must not stop the agent.
@@ -257,13 +258,14 @@ function number(value: unknown): number {
   throw new TypeError('it sent another value than a number');
 }
 
-const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trusts, taken, problems }: AdminService) => ({
+const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trusts, taken, problems, closed_streams }: AdminService) => ({
   service: text(service),
   configDigest: text(config_digest),
   instances: texts(instances),
   fingerprintSha256: text(fingerprint_sha256),
   trusts: texts(trusts),
   taken: texts(taken),
+  ...(closed_streams && { closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])) }),
   problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
 });
 

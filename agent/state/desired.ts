@@ -12,6 +12,7 @@ import { defaultServiceRange } from '#model/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, KeyValue, Log } from '#platform/ports.ts';
 import { sameJson } from '#model/json.ts';
+import { streamAccessOf } from '#plan/access/host-access.ts';
 import {
   afterBoot,
   type DesiredRecords,
@@ -259,7 +260,9 @@ export class DesiredStateReader {
       }
     }
     for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !keys.has(key)) this.#parsed.delete(key);
-    const grants = this.#grants(mirror, new Set([...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '')));
+    const routed = assignments.flatMap(({ mesh }) => mesh.streams ?? []).filter((route) => streamAccessOf(route).length > 0);
+    const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
+    const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table: this.#table(mirror, conditions) };
   }
 

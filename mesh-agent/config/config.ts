@@ -6,6 +6,7 @@ import { parseConfig } from '#platform/config.ts';
 import type { CalledPort } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Environment, Service } from '#model/generated.ts';
+import type { Stream } from '#model/routes.ts';
 import type { MeshMode } from '#plan/security/mtls-policy.ts';
 import { validate } from '#mesh-agent/config-validator.ts';
 
@@ -39,6 +40,12 @@ export interface UpstreamConfig extends CalledPort {
   bind: LocalAddress;
 }
 
+/** A TCP or UDP route: any client may call it. */
+export interface StreamConfig extends Stream {
+  /** Where it listens; empty: at all addresses. */
+  addresses: string[];
+}
+
 export interface ClusterConfig {
   cluster_id: string;
   environment: Environment;
@@ -66,6 +73,7 @@ export interface ServiceConfig {
   /** The ports of each instance, its main port first. */
   instances: InstanceConfig[];
   upstreams: UpstreamConfig[];
+  streams: StreamConfig[];
   cluster: ClusterConfig;
   mode: MeshMode;
   /** Absent if the mode is plain. */
@@ -98,6 +106,7 @@ interface ConfigFile {
   };
   instance: (PortFields & { id: string; every_port?: boolean; draining: boolean; drain_until?: string; extra_port: ExtraPortFields[] })[];
   upstream: (CalledPort & { bind: string })[];
+  stream: StreamConfig[];
   cluster: Omit<ClusterConfig, 'chainfire_endpoint'> & { chainfire_endpoint: string | string[] };
   mtls: { mode: MeshMode; ca_cert_path?: string; cert_path?: string; key_path?: string };
 }
@@ -117,6 +126,7 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
     forwardsDns: service.forward_dns,
     instances: [...single, ...found.instance].flatMap((one, at) => portsOf(one, service.protocol, { file, path: `$.instance[${at}]` })),
     upstreams: found.upstream.map((one, at) => ({ ...one, bind: localAddressOf(one.bind, file, `$.upstream[${at}].bind`) })),
+    streams: found.stream,
     cluster: { ...cluster, chainfire_endpoint: [cluster.chainfire_endpoint].flat() },
     mode: mtls.mode,
     identity: identityOf(mtls, file),

@@ -16,6 +16,8 @@ import { ListeningSocket } from '#mesh-agent/processes/messages.ts';
 export const workerVariable = 'PHOTONCLOUD_MESH_WORKER';
 
 const worker = process.env[workerVariable];
+/** Of the processes that share ports, this one has those that cannot be shared. */
+export const isFirstWorker = worker === undefined || worker === '0';
 
 /** What a process listens on: a socket that another process can share, or `true` for a path, which another one can replace. */
 export type Listening = ListeningSocket | true | undefined;
@@ -47,7 +49,7 @@ export async function listen(server: Server, address: LocalAddress): Promise<voi
   const where = formatAddress(address);
   if ('host' in address) return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
   // Several processes cannot share a Unix socket: the first one listens.
-  if (worker === undefined || worker === '0') await listenAtPath(server, address.path, { mode: 0o666, where });
+  if (isFirstWorker) await listenAtPath(server, address.path, { mode: 0o666, where });
 }
 
 /** The same for any address; `where` names it for the next process. */
@@ -61,7 +63,7 @@ export async function listenAt(server: Server, at: ListenOptions, details: Error
 
 /** The same for UDP. Only the first of several processes receives: in the others, the socket is closed, and the answer is false. */
 export async function listenForDatagrams(socket: DatagramSocket, address: Address): Promise<boolean> {
-  if (worker !== undefined && worker !== '0') {
+  if (!isFirstWorker) {
     socket.close();
     return false;
   }

@@ -1,5 +1,6 @@
-// The UDP clients of one virtual address. Each client port has a connection of its own to the called service.
-// Guarantees: a service has a limited number of them, and a new one ends only one of the same service; an idle one ends.
+// The UDP clients of one virtual address, or of a route. Each client port has a connection of its own to the called service.
+// Guarantees: a caller has a limited number of them, and a new one ends one of another caller only if all together are at their limit; an
+// idle one ends.
 import type { Socket } from 'node:dgram';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -9,10 +10,14 @@ import type { Caller } from './callers.ts';
 
 /** As long as the kernel remembers the address translation of an idle client. */
 const idleMs = 120_000;
-/** Clients such as resolvers use a new port for each query. */
-const mostOfCaller = 256;
+/** Clients such as resolvers use a new port for each query, so the least recently used flows make room. */
+const mostOfServices = { ofCaller: 256, inAll: Number.POSITIVE_INFINITY };
+
+type Sender = Pick<Caller, 'admits' | 'carry' | 'service'>;
 
 interface Flow {
+  caller: string;
+  client: string;
   stream: DatagramStream;
   idle: Alarm;
 }
@@ -21,45 +26,50 @@ export class UdpFlows {
   readonly #socket: Socket;
   readonly #target: string;
   readonly #clock: Clock;
-  /** By calling service, then by client; the least recently used first. */
+  readonly #most: typeof mostOfServices;
+  /** By caller, then by client; the least recently used first. */
   readonly #flows = new Map<string, Map<string, Flow>>();
+  /** In the same order. */
+  readonly #all = new Set<Flow>();
   #isClosed = false;
 
-  constructor(socket: Socket, target: string, clock: Clock) {
+  constructor(socket: Socket, target: string, clock: Clock, most = mostOfServices) {
     this.#socket = socket;
     this.#target = target;
     this.#clock = clock;
+    this.#most = most;
   }
 
-  pass(datagram: Buffer, caller: Caller, from: { address: string; port: number }): void {
+  pass(datagram: Buffer, caller: Sender, from: { address: string; port: number }): void {
     // No answer can be sent to this port.
     if (from.port === 0) return;
-    const client = `${from.address}:${from.port}`;
-    const own = this.#flows.get(caller.service) ?? new Map<string, Flow>();
-    this.#flows.set(caller.service, own);
-    const known = own.get(client);
-    own.delete(client);
+    const known = this.#flows.get(caller.service)?.get(`${from.address}:${from.port}`);
+    if (known) this.#forget(known);
     const flow = known?.stream.isOpen ? known : this.#open(caller, from);
     if (!flow) return;
-    if (flow !== known) flow.stream.once('close', () => own.get(client) === flow && own.delete(client));
-    own.set(client, flow);
+    const own = this.#flows.get(flow.caller) ?? new Map<string, Flow>();
+    this.#flows.set(flow.caller, own.set(flow.client, flow));
+    this.#all.add(flow);
     flow.idle.set(idleMs);
     flow.stream.add(datagram);
-    for (const [oldest, { stream }] of own) {
-      if (own.size <= mostOfCaller) break;
-      stream.leave();
-      own.delete(oldest);
-    }
+    const [oldest] = own.size > this.#most.ofCaller ? own.values() : this.#all.size > this.#most.inAll ? this.#all : [];
+    oldest?.stream.leave();
+    if (oldest) this.#forget(oldest);
+  }
+
+  #forget(flow: Flow): void {
+    const own = this.#flows.get(flow.caller);
+    if (this.#all.delete(flow) && own?.delete(flow.client) && own.size === 0) this.#flows.delete(flow.caller);
   }
 
   /** Ends all connections. Call it before the socket closes. */
   close(): void {
-    for (const own of this.#flows.values()) for (const { stream } of own.values()) stream.leave();
+    for (const { stream } of this.#all) stream.leave();
     this.#isClosed = true;
   }
 
-  /** Undefined if the service has too many connections. */
-  #open(caller: Caller, { address, port }: { address: string; port: number }): Flow | undefined {
+  /** Undefined if the caller has too many connections. */
+  #open(caller: Sender, { address, port }: { address: string; port: number }): Flow | undefined {
     const stream = new DatagramStream((datagram, done) => {
       if (this.#isClosed) return done();
       idle.set(idleMs);
@@ -67,8 +77,12 @@ export class UdpFlows {
     });
     const idle = new Alarm(this.#clock, 'connection', stream, () => stream.leave());
     if (!caller.admits(stream)) return undefined;
-    stream.once('close', () => idle.stop());
+    const flow = { caller: caller.service, client: `${address}:${port}`, stream, idle };
+    stream.once('close', () => {
+      idle.stop();
+      this.#forget(flow);
+    });
     contain('connection', stream, () => caller.carry(stream, this.#target))();
-    return { stream, idle };
+    return flow;
   }
 }

@@ -207,6 +207,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         trusts: common('trusts'),
         problems: [...new Set(each.flatMap((one) => one?.problems ?? []))],
         taken: [...new Set(each.flatMap((one) => one?.taken ?? []))],
+        closed_streams: each.find((one) => one?.closed_streams)?.closed_streams,
       };
     });
 }

@@ -14,6 +14,8 @@ import { targetSpecOf } from '#model/call-target.ts';
 import { encodeRecord } from '#model/entry.ts';
 import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { stringify } from 'smol-toml';
+import type { StreamConfig } from '#mesh-agent/config/config.ts';
 import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -59,6 +61,7 @@ export interface ServiceFile {
   }[];
   /** `called`: an extra port of the service. */
   upstreams?: { service: string; port: number; called?: number }[];
+  streams?: StreamConfig[];
   mode?: MeshMode;
   endpoint?: string;
 }
@@ -287,7 +290,7 @@ export class Mesh {
 
   toml(file: ServiceFile): string {
     const { name, protocol = 'http', control, controlHost = '127.0.0.1', allow = [], instances = [], upstreams = [], mode = 'auto' } = file;
-    const { endpoint = this.endpoint } = file;
+    const { endpoint = this.endpoint, streams = [] } = file;
     return [
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
@@ -302,6 +305,7 @@ export class Mesh {
         ({ called, service, port }) =>
           `[[upstream]]\nservice = "${service}"\nbind = "127.0.0.1:${port}"${called === undefined ? '' : `\nport = ${called}`}`,
       ),
+      ...streams.map((stream) => stringify({ stream: [stream] })),
       `[cluster]\ncluster_id = "${clusterId}"\nenvironment = "${this.environment}"\nchainfire_endpoint = ["${endpoint}"]`,
       `[mtls]\nmode = "${mode}"\nca_cert_path = "${this.dir}/bundle.pem"\ncert_path = "${this.dir}/${name}.pem"\nkey_path = "${this.dir}/${name}.key"\n`,
     ].join('\n');

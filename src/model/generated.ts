@@ -387,6 +387,12 @@ export interface Assignment {
       port?: number;
       bind: Port;
     }[];
+    /**
+     * The TCP and UDP routes of an ingress node.
+     *
+     * @maxItems 256
+     */
+    streams?: StreamRoute[];
   };
   pre_stop?: PreStop;
   /**
@@ -1004,6 +1010,28 @@ export interface InstancePort {
    * A TCP port.
    */
   mesh_port?: number;
+}
+/**
+ * A TCP or UDP route.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "stream_route".
+ */
+export interface StreamRoute {
+  listen: Port;
+  /**
+   * Of `listen`.
+   */
+  protocol: 'tcp' | 'udp';
+  service: DnsLabel;
+  /**
+   * A TCP port.
+   */
+  port?: number;
+  /**
+   * Raised when another service gets the port. If nodes differ, the highest one shows which service has it.
+   */
+  generation: number;
 }
 /**
  * Call to the app before an instance stops, after its connections have drained.
@@ -2331,6 +2359,7 @@ export interface NodeReport {
    */
   ingress_revision?: number;
   caddy?: NodeCaddy;
+  streams?: ServedStreams;
   /**
    * Ids of the root CAs that the node's programs trust; empty if the node is not part of the mesh.
    *
@@ -2471,6 +2500,15 @@ export interface NodeCaddy {
   features: CaddyFeature[];
 }
 /**
+ * The TCP and UDP routes at which the sidecar of the node listens: the service by port, such as `5432/tcp`.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "served_streams".
+ */
+export interface ServedStreams {
+  [k: string]: DnsLabel;
+}
+/**
  * A fact that an operator should know. Only conditions that hold are listed.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2571,6 +2609,7 @@ export interface Node {
    */
   ingress_revision?: number;
   caddy?: NodeCaddy;
+  streams?: ServedStreams;
   /**
    * Ids of the root CAs that this node's programs trust, as its agent reports; empty if the node is not part of the mesh.
    *
@@ -3352,10 +3391,10 @@ export interface Service {
    *
    * @maxItems 64
    *
-   * Items: A host and path.
+   * Items: A host and path, or a TCP or UDP port.
    */
   routes?: {
-    host: Hostname;
+    host?: Hostname;
     /**
      * Path prefix: letters, digits and `-._~@:+=,` between slashes, without wildcards.
      */
@@ -3364,6 +3403,14 @@ export interface Service {
      * A TCP port.
      */
     port?: number;
+    /**
+     * A TCP port.
+     */
+    listen?: number;
+    /**
+     * Of `listen`.
+     */
+    protocol?: 'tcp' | 'udp';
     redirect?: RouteRedirect;
     strip_prefix?: RouteStripPrefix;
     request_headers?: RouteHeaders2;

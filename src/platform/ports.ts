@@ -409,6 +409,7 @@ export interface SidecarAdmin {
         problems: string[];
         /** Listen addresses that another process uses. */
         taken: string[];
+        closedStreams?: Record<string, string>;
       }[]
     | undefined
   >;

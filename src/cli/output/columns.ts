@@ -18,6 +18,7 @@ import { tokenState } from '#plan/security/node-admission.ts';
 import { bytesText } from '#model/bytes.ts';
 import { age } from '#model/duration.ts';
 import type { Problem } from '#model/validation/problem.ts';
+import { routeText } from '#model/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
 import { type Cell, cut, type Tone } from './table.ts';
@@ -153,7 +154,7 @@ const service: Column<t.Service>[] = [
   { name: 'IMAGE', cell: (r) => programOf(r.run) },
   { name: 'MESH', wide: true, cell: (r) => `${meshModeOf(r)}${r.mtls_required ? ', mtls' : ''}` },
   { name: 'REVISION', wide: true, cell: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
-  { name: 'ROUTES', wide: true, cell: (r) => (r.routes ?? []).map(({ host, path }) => host + (path ?? '/')).join(',') },
+  { name: 'ROUTES', wide: true, cell: (r) => (r.routes ?? []).map(routeText).join(',') },
   { name: 'STATUS', cell: (r, view) => statusText(view.statuses.get(r.name)) },
 ];
 

@@ -4,7 +4,7 @@ import type { DetailsOf, ReasonCode } from '#model/reasons.ts';
 import type { eventReasons } from './event.ts';
 import type { failureReasons } from './failure.ts';
 import type { placementReasons } from './placement.ts';
-import { deleteCommand, secretCommand, uncordonCommand } from './commands.ts';
+import { deleteCommand, editCommand, secretCommand, uncordonCommand } from './commands.ts';
 
 /** What advice names: the surroundings of the reason. */
 export interface About {
@@ -148,6 +148,15 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   auth_refused: 'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
   route_conflict: ({ edit }) => `remove the route from one of the services: ${edit}`,
   tls_conflict: ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,
+  route_closed: (_, { cause, listen, node = unnamed.node, service }) => {
+    if (cause === 'grant')
+      return `an operator applies the service with --allow-host-access; photoncloud-ctl why ${service} shows its grant`;
+    if (cause === 'limit') return 'remove another TCP or UDP route';
+    if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogs({ node })}`;
+    const other = `another port for listen: ${editCommand('service', service)}`;
+    if (cause === 'policy') return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
+    return cause === 'program' ? `free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}` : `choose ${other}`;
+  },
   ingress_behind: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   rollout_deadline: 'nothing: the rollout continues by itself',
   rollout_paused: ({ service }) => `photoncloud-ctl rollout resume ${service}`,

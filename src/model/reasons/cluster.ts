@@ -32,6 +32,12 @@ export const clusterReasons = {
     { service: 'text', target: 'text', problem: 'text' },
     ({ service, target, problem }) => `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
   ),
+  /** A TCP or UDP route. `cause` chooses the advice; without `node`, it is closed on all. */
+  route_closed: row(
+    { listen: 'number', protocol: 'text', service: 'text', node: 'text?', cause: 'text', problem: 'text' },
+    ({ listen, protocol, service, node, problem }) =>
+      `the route of ${service} at :${listen}/${protocol} is closed${node === undefined ? '' : ` on ${node}`}: ${problem}`,
+  ),
   addresses_used_up: row(
     { range: 'text' },
     ({ range }) => `all virtual addresses of ${range} are in use, so the name of this service does not resolve`,

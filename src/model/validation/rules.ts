@@ -11,6 +11,8 @@ import { checkRouteOptions } from './route-options.ts';
 import { checkSecrets } from './secrets.ts';
 import { isNetworkFile } from '#model/joins.ts';
 import { isRuntimePath, normalizePath } from '#model/path.ts';
+import { isHttpRoute, streamName, streamsOf } from '#model/routes.ts';
+import { checkStreams } from './streams.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -60,6 +62,7 @@ function checkService(service: Service, refuse: Refuse): void {
   checkRoutes(service, refuse);
   checkTls(service, refuse);
   checkRouteOptions(service, refuse);
+  checkStreams(service, refuse);
   checkUpstreams(service, refuse);
   for (const [at, text] of (service.placement?.constraints ?? []).entries()) {
     if (parseConstraint(text)) continue;
@@ -381,22 +384,28 @@ function checkHealth(service: Service, refuse: Refuse): void {
 
 function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
-  if (service.protocol === 'tcp' && routes.some(({ port }) => port === undefined)) {
+  if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
     refuse('$.routes', routes, 'protocol', `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`);
   }
   const extra = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
-  for (const [at, { port }] of routes.entries()) {
+  for (const [at, { host, port }] of routes.entries()) {
+    if (host === undefined) continue;
     const protocol = port === undefined ? 'http' : extra.get(port);
     if (protocol !== undefined && protocol !== 'tcp') continue;
     const found = protocol === undefined ? `${port}, which is not there` : `protocol ${protocol}`;
     refuse(`$.routes[${at}].port`, port, 'protocol', `must be one of extra_ports with protocol http or grpc; found ${found}`);
   }
-  const claims = routes.map((route, at) => ({ path: `$.routes[${at}]`, claim: `${route.host}${route.path ?? '/'}` }));
+  const claims = routes.flatMap(({ host, path = '/' }, at) =>
+    host === undefined ? [] : [{ path: `$.routes[${at}]`, claim: host + path }],
+  );
   refuseDuplicates(claims, ({ claim }) => claim, refuse, 'has the same host and path');
+  const streams = streamsOf(service).map(({ at, stream }) => ({ path: `$.routes[${at}]`, ...stream }));
+  refuseDuplicates(streams, streamName, refuse, 'listens at the same port');
 }
 
 function checkTls({ routes = [] }: Service, refuse: Refuse): void {
   for (const [at, { host, tls }] of routes.entries()) {
+    if (host === undefined) continue;
     const path = `$.routes[${at}].tls`;
     if (routes.find((route) => route.host === host)?.tls !== tls) refuse(path, tls, 'tls', `must be the same in all routes of ${host}`);
     else if (tls !== undefined && tls !== 'off' && isNumericHost(host)) refuse(path, tls, 'tls', `needs a host name; found ${host}`);

@@ -44,6 +44,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     conditions: 'agent',
     ingress_revision: 'agent',
     caddy: 'agent',
+    streams: 'agent',
     drivers: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',

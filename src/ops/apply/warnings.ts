@@ -25,6 +25,7 @@ import { peopleCaller, reservedService } from '#model/validation/rules.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/cluster/nodes/disconnect.ts';
 import { describeConflict, settleRoutes } from '#plan/cluster/ingress.ts';
+import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
@@ -195,6 +196,18 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+  }
+  await remarkStreams(context, [...entries.values()], services);
+}
+
+/** The same for TCP and UDP routes. Nodes report which service has a port. */
+async function remarkStreams(context: OpContext, all: readonly Entry<Service>[], services: readonly Change[]): Promise<void> {
+  const claims = streamClaims(all);
+  if (claims.length < 2) return;
+  const served = (await listKind(context, 'node')).map((found) => (entryOf(found)?.record as Node | undefined)?.streams);
+  for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name]).conflicts) {
+    const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
+    services.find(({ manifest }) => manifest.key === key)?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
   }
 }
 

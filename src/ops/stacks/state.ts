@@ -1,7 +1,8 @@
 // The state of the services of a stack.
 import { isGlobal, replicasOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
-import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import { streamStates } from '#plan/why/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { lastRun } from '#plan/cluster/services/dependencies.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
@@ -22,7 +23,7 @@ export interface ServiceState {
   image: string;
   /** What the service waits for, or why it failed. */
   reason?: string;
-  /** Where its instances publish ports, once all are ready: `10.0.0.1:8080 → 80`. */
+  /** Where its instances publish ports and its TCP and UDP routes listen, once all are ready: `10.0.0.1:8080 → 80`. */
   published?: string[];
 }
 
@@ -33,10 +34,11 @@ export function isDone({ state }: ServiceState): boolean {
 
 /** The states of the valid services, in the same order, without the jobs of `run`. */
 export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
-  const [statuses, instances, runs] = await Promise.all([
+  const [statuses, instances, runs, nodes] = await Promise.all([
     listKind(context, 'service-status'),
     listKind(context, 'instance'),
     listKind(context, 'job-run'),
+    livingNodes(context),
   ]);
   return services.flatMap((found) => {
     const entry = entryOf(found) as Entry<Service> | undefined;
@@ -44,11 +46,26 @@ export async function readStates(context: OpContext, services: readonly Found[])
     const own = (all: readonly Found[]): Found[] => all.filter((one) => idsOfFound(one)[0] === entry.record.name);
     const valid = <R>(all: readonly Found[]): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
     if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));
-    return stateOfService(entry, valid<ServiceStatus>(statuses)[0], {
+    const [status] = valid<ServiceStatus>(statuses);
+    const state = stateOfService(entry, status, {
       valid: valid<ServiceInstance>(instances),
       unreadable: own(instances).filter(({ ok }) => !ok).length,
     });
+    if (state.state !== 'ready') return state;
+    const { missing, refused, served } = streamStates(entry.record, nodes, status?.conditions);
+    const obstacle = refused[0] ?? missing[0]?.reason;
+    return {
+      ...state,
+      ...(served.length > 0 && { published: [...(state.published ?? []), ...served] }),
+      ...(obstacle && { state: 'waiting' as const, reason: `${obstacle.reason}: ${obstacle.message}` }),
+    };
   });
+}
+
+async function livingNodes(context: OpContext): Promise<Node[]> {
+  const [nodes, liveness] = await Promise.all([listKind(context, 'node'), listKind(context, 'liveness')]);
+  const alive = new Set(liveness.flatMap(idsOfFound));
+  return nodes.flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []).filter(({ node_id: id }) => alive.has(id));
 }
 
 function programOf(service: Service): string {

@@ -12,6 +12,7 @@ import { type Claim, describeConflict, ingressRole, settleRoutes } from '#plan/c
 import { adviceOn } from '#model/reasons/advice.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
+import { type StreamStates, streamStates } from '#plan/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from './rollout-progress.ts';
 
@@ -52,10 +53,23 @@ export function routeChecker(clusterId: string): (mirror: Mirror, service: strin
       const [record] = read('node', mirror.get(keyOf(clusterId, 'node', node)));
       return lives && record ? read('ingress', kv).map((table) => ({ node: record.record, table: table.record })) : [];
     });
-    const missing = missingRoute(
-      claims.filter((claim) => claim.service === service),
-      ingress,
+    const streams = streamStates(
+      own.record,
+      ingress.map(({ node }) => node),
+      statuses.get(service)?.record.conditions,
     );
+    const taken = streams.refused.find(({ type }) => type === 'route_conflict');
+    if (taken)
+      return {
+        state: 'failed',
+        text: `has no route: ${taken.message}`,
+        advice: adviceOn(taken.type, { edit: editCommand('service', service) }),
+      };
+    const missing =
+      missingRoute(
+        claims.filter((claim) => claim.service === service),
+        ingress,
+      ) ?? missingStream(streams);
     if (!missing) return progress;
     // An unreadable record may have the role.
     const mayServe = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {
@@ -68,6 +82,13 @@ export function routeChecker(clusterId: string): (mirror: Mirror, service: strin
 
 /** Conditions that prevent a node from serving routes. */
 const problems: ReadonlySet<string> = new Set(['caddy_off', 'caddy_unreachable', 'caddy_refused', 'port_taken']);
+
+function missingStream({ missing, refused }: StreamStates): { text: string; advice: string } | undefined {
+  const [first] = [...refused.map((reason) => ({ node: undefined, reason })), ...missing];
+  if (!first) return undefined;
+  const { node = 'NODE', reason } = first;
+  return { text: reason.message, advice: adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details) };
+}
 
 function missingRoute(
   claims: readonly Claim[],

@@ -17,7 +17,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
-      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port run.image_volumes`,
+      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
@@ -33,7 +33,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.sandbox.cap_drop`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
-      networks udp_ports
+      networks udp_ports routes.protocol
       placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls upstreams.service
@@ -89,6 +89,7 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;
+  if (path === 'routes.listen') return 54 - step;
   if (path === 'run.publish.address') return step === 0 ? '127.0.0.1' : '10.0.0.1';
   if (schema.type === 'object') return { name: `value${step}` };
   return schema.type === 'string' ? `${variant < 6 ? '/' : ''}${path}.${step}` : 1 + step;

@@ -17,7 +17,7 @@ import {
   workloadOfAssignment,
   workloadOfService,
 } from './grants.ts';
-import { accessBeyond, hostAccessOf } from './host-access.ts';
+import { accessBeyond, hostAccessOf, routeAccessOf } from './host-access.ts';
 import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from './reserved.ts';
 
 /** The records of one service that show what it requests. */
@@ -55,7 +55,7 @@ export function reservedAfter(grants: readonly Grant[], services: readonly Servi
   const withServices = (reserved: Reserved): Reserved => {
     const next = services.flatMap((service) => {
       const { name, run = {} } = service;
-      const own = [...hostAccessOf(run), ...nameAccessOf(service, reserved)];
+      const own = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
       const grant = grants.find((one) => one.service === name);
       const isLater = laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
       return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];

@@ -8,7 +8,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { withVersionsOf } from '#model/secrets.ts';
-import { accessBeyond, hostAccessOf, loopbackAccessOf } from './host-access.ts';
+import { accessBeyond, hostAccessOf, loopbackAccessOf, routeAccessOf } from './host-access.ts';
 import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 
 /** What a grant must cover. */
@@ -51,8 +51,8 @@ function workloadOf(
 }
 
 /** A workload that needs a grant for anything needs it for all its volumes, and for its join: the grant then reserves them. */
-function accessOf(service: string, run: Run, reserved: Reserved, names: readonly string[] = []): Workload {
-  const asked = [...hostAccessOf(run), ...names];
+function accessOf(service: string, run: Run, reserved: Reserved, more: readonly string[]): Workload {
+  const asked = [...new Set([...hostAccessOf(run), ...more])];
   const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
   const own = asked.length > 0 ? asked : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
   const free = shared.filter((one) => !isReserved(one, reserved));
@@ -76,7 +76,7 @@ export function workloadOfService(
   const health = service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
   return workloadOf(
     withVersionsOf(spec.run, service.run),
-    accessOf(service.name, spec.run, reserved, nameAccessOf(service, reserved)),
+    accessOf(service.name, spec.run, reserved, [...nameAccessOf(service, reserved), ...routeAccessOf(service)]),
     spec.ports[spec.protocol],
     hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),
     {
@@ -105,27 +105,21 @@ export interface Registered {
 export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
   const extra = extraPortsOf(service).map(({ host_port: hostPort, port }) => hostPort ?? port);
   const addresses = [instance.ip, ...(node ? [meshModeOf(service) === 'none' ? node.ip : appAddrOf(node)] : [])];
-  return [...new Set(addresses.flatMap((address) => loopbackAccessOf(address, instance.port, extra)))];
+  return [...new Set([...addresses.flatMap((address) => loopbackAccessOf(address, instance.port, extra)), ...routeAccessOf(service)])];
 }
 
-/** What an instance runs, or the ports at which it is registered. */
-export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
+/** What an instance runs, or the ports at which it is registered. `ofRoute`: the access of a route that is to lead to it. */
+export function workloadOfAssignment(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[] = []): Workload {
   const { app, extra_ports: extra = [], image_digest: digest, managed, mesh, run } = assignment;
-  if (!managed || !run)
-    return {
-      access: app
-        ? loopbackAccessOf(
-            app.addr,
-            app.port,
-            extra.map((one) => one.app_port),
-          )
-        : [],
-    };
+  if (!managed || !run) {
+    const ports = extra.map((one) => one.app_port);
+    return { access: [...(app ? loopbackAccessOf(app.addr, app.port, ports) : []), ...ofRoute] };
+  }
   const image = digest ?? run.image;
   return {
     ...workloadOf(
       run,
-      accessOf(assignment.service, run, reserved),
+      accessOf(assignment.service, run, reserved, ofRoute),
       app?.container_port,
       mesh.every_port ? everyPort : mesh.mode,
       assignment,

@@ -4,9 +4,10 @@
 import { isLoopback } from '#model/address.ts';
 import { dockerCapabilities } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
-import type { Run } from '#model/generated.ts';
+import type { Run, Service } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
-import { machinePortsOf } from '#model/publish.ts';
+import { type MachinePort, machinePortsOf } from '#model/publish.ts';
+import type { Stream } from '#model/routes.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
 import { loopbackPortOf } from './registry-addresses.ts';
 
@@ -36,8 +37,7 @@ export function hostAccessOf(run: Run): string[] {
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
-    // The machine sends its own lookups to port 53, also while its DNS server is stopped.
-    ...machinePortsOf(run).flatMap(({ addr, port }) => (isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [])),
+    ...machinePortsOf(run).flatMap(portAccessOf),
     ...(privileged ? ['privileged'] : []),
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),
@@ -45,6 +45,21 @@ export function hostAccessOf(run: Run): string[] {
     ...(sandbox?.unconfined ?? []).map((profile) => `unconfined:${profile}`),
   ];
   return [...new Set(access)].sort();
+}
+
+/** The machine sends its own lookups to port 53, also while its DNS server is stopped. */
+function portAccessOf({ addr, port }: Pick<MachinePort, 'addr' | 'port'>): string[] {
+  return isLoopback(addr) || port === 53 ? [`loopback:${port}`] : [];
+}
+
+/** The host access of a TCP or UDP route: that of a port which is published on all addresses. */
+export function streamAccessOf({ listen }: Pick<Stream, 'listen'>): string[] {
+  return portAccessOf({ addr: '0.0.0.0', port: listen });
+}
+
+/** The same for all routes of a service. */
+export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[] {
+  return [...new Set(routes.flatMap(({ listen }) => (listen === undefined ? [] : streamAccessOf({ listen }))))];
 }
 
 /**

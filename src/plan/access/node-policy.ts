@@ -7,8 +7,9 @@ import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, NodePolicy, Run } from '#model/generated.ts';
 import { isImageId, registryHostOf } from '#plan/shared/image.ts';
 import { workloadOfAssignment } from './grants.ts';
-import { hostAccessOf, isWithin, parseAccess } from './host-access.ts';
+import { hostAccessOf, isWithin, parseAccess, streamAccessOf } from './host-access.ts';
 import { normalizePath } from '#model/path.ts';
+import type { Stream } from '#model/routes.ts';
 import { isIndirect, nothingReserved } from './reserved.ts';
 
 /** The rule that refuses an instance, and what it refuses. */
@@ -77,6 +78,13 @@ export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): P
   if (assignment.managed) return policyRefusal(policy, assignment);
   const value = policy.host_access && beyondCeiling(policy.host_access, workloadOfAssignment(assignment, nothingReserved).access);
   return value === undefined ? undefined : { rule: 'host_access', value };
+}
+
+/** Why a node refuses a TCP or UDP route; undefined if it may listen there. */
+export function streamRefusal(policy: NodePolicy, stream: Stream): PolicyRefusal | undefined {
+  const value = policy.host_access && beyondCeiling(policy.host_access, streamAccessOf(stream));
+  if (value !== undefined) return { rule: 'host_access', value };
+  return policy.low_ports === false && stream.listen < lowestOpenPort ? { rule: 'low_ports', value: `port ${stream.listen}` } : undefined;
 }
 
 /** The first of `needed` that no entry of `policy.host_access` covers. */

@@ -44,6 +44,6 @@ export function settleHosts(
   }
   // Of new claims, the earlier write wins: an old service can get a route at any time.
   for (const { record } of routed.sort((a, b) => a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1)))
-    for (const { host } of record.routes ?? []) take({ host, service: record.name, stack: record.stack });
+    for (const { host } of record.routes ?? []) if (host !== undefined) take({ host, service: record.name, stack: record.stack });
   return rivalOf;
 }

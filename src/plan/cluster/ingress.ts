@@ -18,8 +18,10 @@ import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
+import { isHttpRoute } from '#model/routes.ts';
 import type { NodeView } from './nodes/node-health.ts';
 import type { ReportedCondition } from './status.ts';
+import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';
 
 export const ingressRole = 'ingress';
 
@@ -61,13 +63,14 @@ export function planIngress(context: PlanContext): IngressPlan {
   const { claims, hostsOf } = settleClaims(context, conflicts);
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
+  const streamsOf = planStreams(context, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const https = httpsOf(context, node.id, hosts, serving);
-    for (const called of publish(context, node, node.entry.record, { claims, https }, unreported))
+    for (const called of publish(context, node, node.entry.record, { claims, https, streamsOf }, unreported))
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -86,6 +89,7 @@ export function settleRoutes(
   const all: { claim: Claim; at: number; key: string }[] = [];
   for (const entry of services) {
     for (const [at, route] of (entry.record.routes ?? []).entries()) {
+      if (!isHttpRoute(route)) continue;
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
       const claim = { host, path, ...called, createdRevision: entry.createRevision, options: routeOptionsOf(route) };
@@ -108,7 +112,7 @@ export function settleRoutes(
   }
   const hostsOf: IngressPlan['hostsOf'] = ({ routes = [], stack }) => ({
     ...(stack !== undefined && { stack }),
-    names: [...new Set(routes.map(({ host }) => host))].filter((host) => !rivalOf(host, stack)),
+    names: [...new Set(routes.flatMap(({ host }) => host ?? []))].filter((host) => !rivalOf(host, stack)),
   });
   return { claims: [...claims.values()], conflicts, hostsOf };
 }
@@ -214,7 +218,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  { claims, https }: { claims: readonly Claim[]; https: IngressTable['https'] },
+  { claims, https, streamsOf }: { claims: readonly Claim[]; https: IngressTable['https']; streamsOf: StreamsOfNode },
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -238,8 +242,10 @@ function publish(
   const called = [
     ...new Set([...claims.map(calledName), ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])), ...leading]),
   ].sort();
+  const streams = streamsOf(node.id, before?.record);
   // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
-  const assignment = called.length === 0 && !before ? undefined : meshOnly(context, node, id, called, before);
+  const assignment =
+    called.length + streams.length === 0 && !before ? undefined : withStreams(meshOnly(context, node, id, called, before), streams);
   const addr = appAddrOf(record);
   const binds = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
   const addressOf = (target: CalledPort | undefined): string | undefined => {

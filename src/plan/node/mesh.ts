@@ -20,6 +20,7 @@ import { arePortsPending, isTablePending } from './packet-filter/packet-filter.t
 import { listens } from './job.ts';
 import { addressesInUse, takenAddresses } from './new-ports.ts';
 import { controlAddress, hostPort, ipv6NetworkOf, localAddress, needsMesh, networkOf, portOf } from './service-addresses.ts';
+import { streamTables } from './streams.ts';
 import { isReplaceDue, whyReplaced } from './certificates/replacement.ts';
 import { hasBundle } from './certificates/trust-bundle.ts';
 import {
@@ -128,6 +129,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
   const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
+  const stream = streamTables(snapshot, service);
   // While the engine does not answer, the container may run: it must not lose its entry.
   if (list.some(({ work }) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work))) return undefined;
   const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
@@ -145,6 +147,7 @@ function configText(snapshot: NodeSnapshot, service: string, list: readonly Mesh
     },
     ...(instance.length > 0 && { instance }),
     ...(upstream.length > 0 && { upstream }),
+    ...(stream.length > 0 && { stream }),
     cluster: { cluster_id: snapshot.clusterId, environment: snapshot.environment, node_id: snapshot.nodeId, ...snapshot.mesh.store },
     mtls: { mode: 'auto', ca_cert_path: snapshot.mesh.bundleFile, cert_path: certificate.certFile, key_path: certificate.keyFile },
   })}\n`;
@@ -181,7 +184,8 @@ export function isMeshPending(
     (files.get(one.service)?.includes(`id = "${one.instance_id}"`) === true && !hasMeshPorts(served, one));
   const isAwaited = (one: LocalInstance['assignment']): boolean =>
     one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
-  return [...files].some(isOld) || assignments.some(isAwaited) || [...served.values()].some(({ taken }) => taken.length > 0);
+  const lacksPort = [...served.values()].some(({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined);
+  return [...files].some(isOld) || assignments.some(isAwaited) || lacksPort;
 }
 
 /**

@@ -24,6 +24,7 @@ import { isTransientFailure } from '#plan/shared/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/shared/conditions.ts';
 import { mostSources } from '#plan/volumes/placement.ts';
 import { sameJson } from '#model/json.ts';
+import { closedStreams, servedStreams } from './streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/shared/observed-instance.ts';
 import { type AddressView, movedAddress } from './machine-address.ts';
 import { phaseOf } from './instance.ts';
@@ -283,6 +284,7 @@ export const agentConditions = [
   'names_off',
   'names_missing',
   'sidecar_problem',
+  'route_closed',
   'environment_mismatch',
   'invalid_assignment',
   'invalid_ingress',
@@ -346,6 +348,7 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
     for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
       add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
   }
+  for (const reason of closedStreams(snapshot)) add('route_closed', reason);
   const unfiltered = filterProblem(snapshot);
   // Also on an empty node: otherwise it would get instances again.
   if (unfiltered && isFilterBroken(snapshot)) add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
@@ -373,6 +376,7 @@ export function nodeReport(
   const moved = movedAddress(facts.address);
   const applied = appliedNow(snapshot, before.ingress_revision);
   const caddy = caddyNow(snapshot.caddy, before.caddy);
+  const streams = servedStreams(snapshot, before.streams);
   const trusted = trustedHere(snapshot) ?? before.trusted_cas;
   const next: NodeReport = {
     last_heartbeat: before.last_heartbeat ?? since,
@@ -385,6 +389,7 @@ export function nodeReport(
     ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
     ...(applied !== undefined && { ingress_revision: applied }),
     ...(caddy && { caddy }),
+    ...(streams && { streams }),
     ...facts.volumes,
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),

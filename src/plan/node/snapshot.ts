@@ -191,6 +191,8 @@ export interface ServedView {
   problems: string[];
   /** Addresses where another process listens instead of the sidecar. */
   taken: string[];
+  /** TCP and UDP routes at which it does not listen, such as `5432/tcp`: the system's error code, or `pending`. */
+  closedStreams?: Record<string, string>;
 }
 
 /** A program that the agent runs for itself, such as a sidecar. */
@@ -335,7 +337,7 @@ export interface NodeSnapshot {
   ownPorts?: ReadonlyMap<number, string>;
   /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
   portsInUse?: readonly NewPort[];
-  /** Of the services with assignments. */
+  /** Of the services with assignments, or with a route that needs one. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];
   /** Instances (`service/instance`) with an unreadable record: they stay as they are. */

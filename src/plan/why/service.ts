@@ -24,6 +24,7 @@ import {
   whenDependenciesAre,
   type Why,
 } from './parts.ts';
+import { streamStates } from './streams.ts';
 
 const mostInstances = 8;
 const mostRuns = 3;
@@ -70,6 +71,7 @@ export function explainService(why: Why, name: string): boolean {
   if (status) blockStatus(why, name, status);
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
+  if (entry) explainStreams(why, entry.record, status);
   for (const call of why.denied ?? [])
     if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, explain('call_denied', call));
   if (runs[0]) blockRun(why, runs[0]);
@@ -77,6 +79,16 @@ export function explainService(why: Why, name: string): boolean {
   for (const run of runs) followRun(why, run);
   followService(why, name, status, entry?.record, instances);
   return true;
+}
+
+/** Adds where TCP and UDP routes listen, and what closes them on a node. */
+function explainStreams(why: Why, service: Service, status: ServiceStatus | undefined): void {
+  const { liveness, nodes } = why.tables;
+  const alive = [...nodes].flatMap(([id, { record }]) => (liveness.has(id) ? [record] : []));
+  const { missing, served } = streamStates(service, alive, status?.conditions);
+  if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
+  for (const { node = 'NODE', reason } of missing)
+    why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
 }
 
 /** Adds nodes that may not have a certificate of the service: it runs there, but all its calls fail. */

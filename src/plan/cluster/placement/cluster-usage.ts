@@ -5,7 +5,6 @@ import { calledName } from '#model/address.ts';
 import { appAddrOf, portRangeOf } from '#model/defaults.ts';
 import type { Assignment, Node, ServiceInstance } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { machinePortsOf } from '#model/publish.ts';
 import { machineOf, type NodeView, type NodeViews } from '#plan/cluster/nodes/node-health.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { Checkpoint } from './checkpoint.ts';
@@ -20,7 +19,7 @@ import {
   type NodeUse,
   sharedPorts,
 } from './node-usage.ts';
-import { MachinePorts, portKeyOf, portPairsOf } from './ports.ts';
+import { MachinePorts, portKeyOf, portPairsOf, publicPortsOf } from './ports.ts';
 
 type LocalPorts = NonNullable<ServiceInstance['local_ports']>;
 
@@ -238,7 +237,7 @@ function eachPort({ app, extra_ports: extra = [], mesh, run }: Assignment, each:
     each(addr, port);
     if (mesh.bind && meshPort !== undefined) each(mesh.bind.addr, meshPort);
   }
-  for (const one of machinePortsOf(run)) each(one.addr, portKeyOf(one));
+  for (const one of publicPortsOf(mesh, run)) each(one.addr, portKeyOf(one));
   if (mesh.control !== undefined) each(addr, mesh.control);
   for (const { bind } of mesh.upstreams ?? []) each(addr, bind);
 }

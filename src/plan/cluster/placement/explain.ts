@@ -5,6 +5,7 @@ import { sentenceOf } from '#model/reasons.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { filters, type PlacementFilter, type PortAt } from './filters.ts';
 import { heldAddressOf, localAddressOf, type NodeUse } from './node-usage.ts';
+import { machinePortOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
 
 /** Why the filter refuses the node, as a sentence. */
@@ -33,6 +34,8 @@ export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at
 function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' }: PortAt): string | undefined {
   const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
   if (machinePortsOf(record.run).some((one) => isSamePort(one, { addr, port, protocol }))) return id;
+  const route = mesh.streams?.find((one) => isSamePort(machinePortOf(one), { addr, port, protocol }));
+  if (route) return `a route of ${route.service}`;
   if (protocol === 'udp') return undefined;
   const meets = (other: string | undefined): boolean => other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
   if (meets(app && heldAddressOf(record.run, app.addr)) && app && [app.port, ...extra.map((one) => one.app_port)].includes(port)) return id;

@@ -3,10 +3,9 @@
 import { appAddrOf } from '#model/defaults.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Node, Resources, Run } from '#model/generated.ts';
-import { machinePortsOf } from '#model/publish.ts';
 import type { NodeView } from '#plan/cluster/nodes/node-health.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import { type MachinePorts, portKeyOf, type PortRange } from './ports.ts';
+import { type MachinePorts, portKeyOf, type PortRange, publicPortsOf } from './ports.ts';
 
 /** Ports that all instances of a service on one node share. */
 export interface SharedPorts {
@@ -124,7 +123,7 @@ export function countAssignment(
     use.ports[change](addr, app.port);
     for (const { app_port: port } of extra) use.ports[change](addr, port);
   }
-  for (const one of machinePortsOf(run)) use.ports[change](one.addr, portKeyOf(one));
+  for (const one of publicPortsOf(mesh, run)) use.ports[change](one.addr, portKeyOf(one));
   for (const { mesh_port: port } of extra) if (port !== undefined) use.ports[change](use.node.ip, port);
   if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);
 }

@@ -3,8 +3,8 @@
 // address. Allocation continues upwards from the highest port in use and wraps around, so that a released port is not allocated again at
 // once.
 
-import type { Node, ReasonDetails, ServiceInstance } from '#model/generated.ts';
-import type { MachinePort } from '#model/publish.ts';
+import type { Assignment, Node, ReasonDetails, ServiceInstance, StreamRoute } from '#model/generated.ts';
+import { type MachinePort, machinePortsOf } from '#model/publish.ts';
 import { readReason } from '#model/reasons.ts';
 import { Checkpoint } from './checkpoint.ts';
 
@@ -13,6 +13,16 @@ const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 /** The number by which `MachinePorts` knows a port. UDP has ports of its own, above those of TCP. */
 export function portKeyOf({ port, protocol }: MachinePort): number {
   return protocol === 'udp' ? 65_536 + port : port;
+}
+
+/** A TCP or UDP route counts for all addresses: only its node knows at which it listens. */
+export function machinePortOf({ listen: port, protocol }: StreamRoute): MachinePort {
+  return { addr: '0.0.0.0', port, protocol };
+}
+
+/** The ports that an assignment publishes, or has for routes. */
+export function publicPortsOf(mesh: Assignment['mesh'], run: Assignment['run']): readonly MachinePort[] {
+  return mesh.streams?.map(machinePortOf) ?? machinePortsOf(run);
 }
 
 /** Both ends are included. */

@@ -46,6 +46,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     images: _images,
     policy: _policy,
     ingress_revision: _revision,
+    streams: _streams,
     trusted_cas: _cas,
     conditions: existing = [],
     ...rest
@@ -69,6 +70,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(api_port !== undefined && { api_port }),
     ...(ingress_revision !== undefined && { ingress_revision }),
     ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
+    ...(report.streams && { streams: report.streams }),
     ...(trusted_cas && { trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };

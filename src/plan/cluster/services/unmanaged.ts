@@ -92,7 +92,8 @@ function presentWait(context: PlanContext, { assignment, node, record }: Instanc
   const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
   if (assignment) for (const one of workloadOfAssignment(assignment.record, context.reserved).access) access.add(one);
   else if (service && !service.run)
-    for (const one of registeredAccessOf({ ...service, extra_ports: [] }, { instance: record, node: node.entry?.record })) access.add(one);
+    for (const one of registeredAccessOf({ ...service, extra_ports: [], routes: [] }, { instance: record, node: node.entry?.record }))
+      access.add(one);
   return grantWait(context, record.service, { access: [...access].sort() });
 }
 

@@ -5,8 +5,8 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
-import { parseEntry, type ParsedEntry } from '#model/entry.ts';
-import type { ClusterMeta, Controller, RevokedCertificate } from '#model/generated.ts';
+import { type Entry, parseEntry, type ParsedEntry } from '#model/entry.ts';
+import type { ClusterMeta, Controller, MasterKeys, RevokedCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
@@ -17,6 +17,10 @@ export interface ClusterCache {
   ofOurStore(): Guard | undefined;
   /** API addresses of the live controllers, in the order of their ids. */
   controllers(): string[];
+  liveControllers(): Controller[];
+  masterKeys(): Entry<MasterKeys> | undefined;
+  /** Calls the handler after each change of these two. */
+  onKeysChange(handler: () => void): void;
   /** Certificates that are refused now. */
   readonly revoked: { has(fingerprint: string): boolean };
   /** The record that revokes a certificate, now or later. */
@@ -41,19 +45,18 @@ export interface ClusterCacheOptions {
 export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
   const { store, clusterId, clock, onAuthorities } = options;
   const caKey = keyOf(clusterId, 'ca');
+  const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
   const metaKey = keyOf(clusterId, 'cluster');
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
   let meta: ClusterMeta | undefined;
-  const mirror = openMirror(
-    store,
-    [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'controller')],
-    options,
-  );
+  let masterKeys: Entry<MasterKeys> | undefined;
+  const mirror = openMirror(store, [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), ...ofKeys], options);
   const take = (parsed: ParsedEntry): void => {
     if (!parsed.ok) return;
     const { key, record } = parsed.entry;
     if (parsed.kind === 'cluster') meta = parsed.entry.record;
+    else if (parsed.kind === 'master-keys') masterKeys = parsed.entry;
     else if (parsed.kind === 'controller') controllers.set(key, record as Controller);
     else if (parsed.kind === 'revoked-certificate') revoked.set(key, record as RevokedCertificate);
   };
@@ -62,6 +65,7 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
       const parsed = after && parseEntry(clusterId, after);
       if (parsed) take(parsed);
       else {
+        if (key === masterKeys?.key) masterKeys = undefined;
         controllers.delete(key);
         revoked.delete(key);
       }
@@ -79,6 +83,12 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
       return kv && { key: metaKey, modRevision: kv.modRevision };
     },
     controllers: () => [...controllers].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, { api }]) => api),
+    liveControllers: () => [...controllers.values()],
+    masterKeys: () => masterKeys,
+    onKeysChange: (handler) =>
+      void mirror.onChange(({ changes }) => {
+        if (changes.some(({ key }) => ofKeys.some((prefix) => key.startsWith(prefix)))) handler();
+      }),
     revoked: {
       has: (fingerprint) => {
         const record = revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint));

@@ -18,6 +18,7 @@ import {
 } from '#api/protocol.ts';
 import { isObject } from '#model/json.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
+import type { KeyRequest } from '#plan/secrets/master-keys.ts';
 
 const usualBytes = 16_384;
 const longestImage = 512;
@@ -123,6 +124,22 @@ export function readSecretsRequest(body: Buffer): SecretsRequest {
   const fields = parse(body);
   const needsValue = fields['action'] !== 'read' && fields['action'] !== 'delete';
   return check(fields, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
+}
+
+const isBoolean: Check = (value) => typeof value === 'boolean';
+const keyFields: Record<keyof KeyRequest, Check> = {
+  action: text(16, /^(split|rotate|unseal)$/),
+  shares: (value) => Array.isArray(value) && value.length <= 16 && value.every(text(128)),
+  to_disk: isBoolean,
+  is_lost: isBoolean,
+};
+
+export function readKeyRequest(body: Buffer): KeyRequest {
+  return check(parse(body), keyFields, ['action']) as unknown as KeyRequest;
+}
+
+export function readKeyId(body: Buffer): string {
+  return check(parse(body), { id: text(16, /^[0-9a-f]{16}$/) }, ['id'])['id'] as string;
 }
 
 const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za-z0-9_]+$/), count: amount(1e12) };

@@ -17,13 +17,13 @@ import { opContext } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
-import { createMasterKey } from '#pki/ca/master-keys.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
+import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from './server.ts';
 
@@ -40,7 +40,7 @@ const put = (key: string, record: unknown) => store.transact([], [{ type: 'put',
 before(async () => {
   dir = await ownDirectory('run', 'api');
   await saveAuthorities(dir, authorities);
-  await createMasterKey(dir);
+  await addMasterKey(store, clusterId, dir);
   caDirectory = await openCaDirectory({ ...ports, caDir: dir });
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });

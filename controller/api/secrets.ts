@@ -6,6 +6,7 @@ import { ClientGate } from '#api/clients/gate.ts';
 import {
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
+  paths,
   secretMessageBytes,
   type SecretsAnswer,
   type SecretsRequest,
@@ -18,9 +19,10 @@ import { secretTitle } from '#model/secrets.ts';
 import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
 import type { Clock, Log, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
+import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Refusals } from './handshake-refusals.ts';
 import type { RelayOptions } from './relay.ts';
-import { readBody, readSecretsRequest } from './request-body.ts';
+import { readBody, readKeyRequest, readSecretsRequest } from './request-body.ts';
 import { denied } from './sign.ts';
 
 export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
@@ -29,6 +31,7 @@ export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
   log: Log;
   clusterId: string;
   vault: Vault;
+  keys: KeyApi;
   refusals: Refusals;
 }
 
@@ -45,7 +48,10 @@ export class SecretsApi {
   handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     return this.#gate.admit(request, response, async (client) => {
       this.#options.know(request.socket, client.fingerprint_sha256);
-      const answer = await this.#answer(client, readSecretsRequest(await readBody(request, secretMessageBytes)));
+      const body = await readBody(request, secretMessageBytes);
+      const answer = await (request.url === paths.masterKey
+        ? this.#options.keys.answer(client, readKeyRequest(body))
+        : this.#answer(client, readSecretsRequest(body)));
       response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' }).end(JSON.stringify(answer));
     });
   }

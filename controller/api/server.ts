@@ -33,6 +33,7 @@ import {
   readImages,
   readInstanceSecretsRequest,
   readJoinRequest,
+  readKeyId,
   readPushReport,
   readRefusals,
   readVolumeReport,
@@ -46,6 +47,8 @@ import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
 import { AgentRelay, type RelayOptions } from './relay.ts';
 import { SecretsApi } from './secrets.ts';
+import { KeyApi } from '#controller/keys/key-api.ts';
+import { Keyring } from '#controller/keys/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { startSweeping } from '#controller/maintenance/expired-tokens.ts';
 
@@ -102,16 +105,12 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const signing = new Signing({ ...options, known });
   const know: RelayOptions['know'] = (socket, client) => listener.know(socket, client);
   const relay = new AgentRelay({ ...options, know });
-  const secrets = new SecretsApi({ ...options, know, refusals, vault: new Vault({ ...options, keys: authorities.masterKeys }) });
-  const handler = new Handler({
-    ...options,
-    known,
-    refusals,
-    signing,
-    relay,
-    secrets,
-    joining: new Joining({ ...options, known }, signing),
-  });
+  const keyring = new Keyring({ ...options, known, isTrusted: () => !distrust });
+  await keyring.open();
+  const keys = new KeyApi({ ...options, known, isTrusted: () => !distrust, keyring, refusals });
+  const secrets = new SecretsApi({ ...options, know, refusals, keys, vault: new Vault({ ...options, keys: keyring }) });
+  const joining = new Joining({ ...options, known }, signing);
+  const handler = new Handler({ ...options, known, refusals, signing, relay, secrets, keys, joining });
   const listener: Listener = await openListener({
     ...options,
     names,
@@ -136,10 +135,12 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     ofOurStore: () => known.ofOurStore(),
     api: () => advertised(options.listen, names, listener.address.port),
     caIds: () => authorities.caIds(),
+    masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
     distrust: () => distrust,
   });
   const watch = authorities.onChange(() => presence.tell());
+  keyring.start(() => presence.tell());
   const sweep = startSweeping(options);
   return {
     address: listener.address,
@@ -151,6 +152,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     close: async () => {
       watch.cancel();
       sweep.cancel();
+      await keyring.close();
       await etcdTlsCheck.close();
       await presence.close();
       await listener.close();
@@ -200,6 +202,7 @@ interface HandlerOptions extends ApiOptions {
   joining: Joining;
   relay: AgentRelay;
   secrets: SecretsApi;
+  keys: KeyApi;
 }
 
 /** A node that was authenticated by its certificate. */
@@ -243,7 +246,8 @@ class Handler {
     const log = this.#options.log.child({ request_id: requestId, remote });
     let answer: Answer;
     if (isRelayed(request.url ?? '')) return this.#options.relay.handle(request, response);
-    if (request.method === 'POST' && request.url === paths.secrets) return this.#options.secrets.handle(request, response);
+    if (request.method === 'POST' && (request.url === paths.secrets || request.url === paths.masterKey))
+      return this.#options.secrets.handle(request, response);
     try {
       answer = await this.#answer(request, log);
     } catch (thrown) {
@@ -279,6 +283,10 @@ class Handler {
     if (route === `GET ${paths.health}`) return { status: 200, body: { status: 'ok' } };
     if (route === `GET ${paths.ca}`) return { status: 200, body: { bundle_pem: this.#options.authorities.bundlePem() } };
     if (route === `POST ${paths.join}`) return this.#join(request, log);
+    if (route === `POST ${paths.keyOfPeer}`) {
+      if (!this.#options.keys.isController(request.socket as TLSSocket)) throw new Unauthenticated('no_controller', 'anonymous');
+      return { status: 200, body: await this.#options.keys.keyOfPeer(readKeyId(await readBody(request)), remoteOf(request)) };
+    }
     if (route === `GET ${paths.cluster}`) {
       this.#callerOf(request.socket as TLSSocket);
       return { status: 200, body: this.#facts() };

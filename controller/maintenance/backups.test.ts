@@ -35,7 +35,7 @@ function createBed(t: TestContext) {
       dir: '/backups',
       keep: 3,
       recipient: () => Promise.resolve(world.recipient),
-      basis: () => (world.isTrusted ? { caIds: ['ca'], certificates: [], nodeIds: world.nodeIds } : undefined),
+      basis: () => (world.isTrusted ? { caIds: ['ca'], keyIds: ['key'], certificates: [], nodeIds: world.nodeIds } : undefined),
       write: step('write', written),
       copy: step('copy', copied),
       onStatus: (status) => (backup = status),

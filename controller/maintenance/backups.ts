@@ -7,6 +7,7 @@ import { timestamp } from '#model/time.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import { type Backup, type BackupBasis, backupName, backupsIn, isBackupDue, surplusBackups } from '#plan/recovery/backups.ts';
+import { keysInUse } from '#plan/secrets/master-keys.ts';
 import type { Clock, Files, Log } from '#platform/ports.ts';
 import { findBeside, runProgram } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -96,9 +97,9 @@ async function check(options: BackupOptions, facts: ReturnType<BackupOptions['ba
 }
 
 /** The basis of a backup in these records. */
-export function basisIn({ nodes, revoked }: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> {
+export function basisIn({ masterKeys, nodes, revoked }: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> {
   const certificates = [...revoked].flatMap(([fingerprint, { record }]) => (record.reason === 'service_removed' ? [] : fingerprint));
-  return { caIds, nodeIds: [...nodes.keys()], certificates };
+  return { caIds, keyIds: masterKeys ? keysInUse(masterKeys.record) : [], nodeIds: [...nodes.keys()], certificates };
 }
 
 /** Undefined without a CA or a state directory. Another process writes the file, so that the controller needs no memory for it. */

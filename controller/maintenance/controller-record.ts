@@ -19,6 +19,7 @@ export interface PresenceOptions {
   api: () => string[];
   endpoints: () => readonly string[];
   caIds: () => string[];
+  masterKeyIds: () => string[];
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
   distrust: () => Controller['distrust'];
@@ -51,6 +52,7 @@ export function announce(options: PresenceOptions): Presence {
       name: `${hostname()}:${process.pid}`,
       api: options.api(),
       ca_ids: options.caIds(),
+      master_key_ids: options.masterKeyIds(),
       endpoints: [...options.endpoints()],
       ...(trust && { store: trust }),
       ...(distrust && { distrust }),

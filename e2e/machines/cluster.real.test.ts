@@ -60,6 +60,27 @@ test("a container stops with its image's signal, unless run.stop_signal names on
   assert.deepEqual(await Promise.all(outputs.map(async ({ ended }) => (await ended).stdout)), ['ready\nUSR1\n', 'ready\nTERM\n']);
 });
 
+test('a backup has the master key after a rotation, and needs three shares after a seal', async () => {
+  const { admin, first } = cluster;
+  const restore = (file: string): Promise<string> =>
+    first.must(`set -e; systemctl stop photoncloud-chainfire; rm -r /var/lib/photoncloud-store
+      photoncloud-ctl install --restore ${file} --recovery-key-file /root/key; photoncloud-ctl cluster reconnect`);
+  const hasValue = (): Promise<boolean> =>
+    waitFor('the value', async () => (await admin.ctl(['secret', 'show', 'token'])).stdout === 'swordfish');
+  assert.equal((await deployer.ctl(['secret', 'create', 'token', '--from-file', '-'], 'swordfish')).code, 0);
+  assert.match((await deployer.ctl(['secret', 'rotate-key'])).stderr, /needs the role operator/);
+  await first.must(`set -e; photoncloud-ctl secret rotate-key; photoncloud-ctl cluster recovery-key >/root/key
+    photoncloud-ctl cluster backup /root/rotated.age`);
+  const shares = await first.must('photoncloud-ctl cluster seal');
+  await first.must('photoncloud-ctl cluster backup /root/sealed.age');
+  await restore('/root/sealed.age');
+  assert.doesNotMatch(await first.must('ls /etc/photoncloud/ca'), /master/);
+  await waitFor('the shares to be taken', async () => (await admin.ctl(['cluster', 'unseal'], shares)).code === 0);
+  await hasValue();
+  await restore('/root/rotated.age');
+  await hasValue();
+});
+
 test('after a reboot and after a power cut, the units start the cluster and its app again', async () => {
   await cluster.first.reboot();
   await routeAnswers();

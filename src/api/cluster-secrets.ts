@@ -2,6 +2,7 @@
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
 import { largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
 import type { ClientIdentity } from './clients/register.ts';
@@ -77,6 +78,21 @@ export class ClusterSecrets {
       }
       return answers;
     });
+  }
+}
+
+/** Implements `askAboutKey` of operations. */
+export async function askAboutKey(options: PersonOptions, body: KeyRequest, apis?: readonly string[]): Promise<KeyAnswer> {
+  const { own } = await openIdentity(options);
+  const ask = async (api: string, roots: string): Promise<KeyAnswer> => {
+    const answer = await callApi(api, { method: 'POST', path: paths.masterKey, roots, own, body });
+    if (answer.status !== 200) throw errorOf(api, answer);
+    return answer.fields;
+  };
+  try {
+    return await withController(options, ask, apis);
+  } finally {
+    await own.close();
   }
 }
 

@@ -11,6 +11,8 @@
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/secrets        SecretsRequest; with a person's certificate → 200 SecretsAnswer
+//   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
+//   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 export const paths = {
@@ -26,6 +28,8 @@ export const paths = {
   pushes: '/v1/pushes',
   instanceSecrets: '/v1/instance-secrets',
   secrets: '/v1/secrets',
+  masterKey: '/v1/master-key',
+  keyOfPeer: '/v1/peer-key',
 } as const;
 
 /** The roots to trust, all in one PEM; they change during a CA rotation. */

@@ -1,6 +1,6 @@
 // Tests cert init and cert rotate-ca with a simulated store and a real directory.
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { chown, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -9,6 +9,7 @@ import { keyOf, prefixOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { isRotating, nextCa, signingCa } from '#plan/security/ca-record.ts';
 import { createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
+import { MasterKeyFiles } from '#pki/ca/master-keys.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 import { ctl, testContext } from './testing/context.ts';
 import { putAs } from '#ops/testing/context.ts';
@@ -56,11 +57,31 @@ test('cert init creates the CA once, saves the root key where requested, and rec
   assert.equal((await stat(rootOut)).mode & 0o777, 0o600);
   assert.match(await readFile(rootOut, 'utf8'), /ENCRYPTED/);
   assert.deepEqual((await readdir(join(caDir, caId))).sort(), ['issuing.crt', 'issuing.key', 'root.crt']);
-  assert.deepEqual(await acts(), [`anna@ops-1 ca_created ca/${signing?.root_id}`, `anna@ops-1 ca_created ca/${caId}`]);
+  assert.deepEqual(await acts(), [
+    'anna@ops-1 record_created master-keys',
+    `anna@ops-1 ca_created ca/${signing?.root_id}`,
+    `anna@ops-1 ca_created ca/${caId}`,
+  ]);
   for (const { value } of (await context.store.list('')).kvs) assert.doesNotMatch(value, /BEGIN|PRIVATE/);
   await assert.rejects(initCa(context, { caDir: join(dir, 'other') }), { code: 'already_exists', exitCode: 4 });
   assert.equal(await init(context, { caDir: join(dir, 'other'), environment: 'dev', out: dir, insecure: false }), 0);
   assert.deepEqual(await readdir(dir), ['ca', 'root.key'], 'the cluster has its CA');
+});
+
+test('the first CA gets a master key with its passphrase and its owner; no later CA gets another', async () => {
+  const { context, dir, caDir } = await bed();
+  await mkdir(caDir);
+  if (process.getuid?.() === 0) await chown(caDir, 1234, 1234);
+  await initCa(context, { caDir, passphrase: 'correct horse' });
+  const { current } = JSON.parse((await context.store.get(keyOf('demo', 'master-keys'))).kv?.value ?? '') as { current: string };
+  assert.equal((await new MasterKeyFiles(caDir, 'correct horse').read(current)).id, current);
+  await assert.rejects(new MasterKeyFiles(caDir).read(current), /needs another passphrase/);
+  assert.equal((await stat(join(caDir, `master-${current}.key`))).uid, (await stat(caDir)).uid);
+  await context.clock.advance(1000);
+  await rotateCa(context, { caDir: join(dir, 'next') });
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'ca') }]);
+  await initCa(context, { caDir: join(dir, 'again') });
+  for (const name of ['next', 'again']) assert.deepEqual(await new MasterKeyFiles(join(dir, name)).ids(), []);
 });
 
 test('by default, the key of the root is next to the CA directory, which controllers copy', async () => {

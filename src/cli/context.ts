@@ -5,6 +5,7 @@ import type { Clock, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
+import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { FormatExceptions } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { explainDeniedWrite } from '#ops/records/write-access.ts';
@@ -34,7 +35,7 @@ export interface StoreContext {
   clock: Clock;
 }
 
-export interface Context extends StoreContext, AgentsContext<WebSocket>, SecretsContext {
+export interface Context extends StoreContext, AgentsContext<WebSocket>, SecretsContext, KeysContext {
   /** The same context over another connection. The caller must close its `audit` and `store`. */
   over: (connection: StoreOptions, exceptions?: FormatExceptions) => Context;
   /** The current configuration file, or the default path if there is none. */

@@ -140,6 +140,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       operator: user,
       openAgents: async () => (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
       openSecrets: async () => (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
+      askAboutKey: async (...asked) => (await import('#api/cluster-secrets.ts')).askAboutKey(personOf(opened, clusterId, user), ...asked),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
@@ -259,7 +260,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addMeshCommands(program, action, host.env);
   addDoctorCommand(program, action, host.env);
   addStoreCommands(program, action, storeAction, host.env);
-  addClusterCommands(program, action, host.env);
+  addClusterCommands(program, action, host.env, host.stdin);
   addComposeCommands(program, host, ran);
   addStackCommands(program, action, host.env);
   addCompletionCommands(program, {

@@ -66,6 +66,13 @@ export type Environment = 'dev' | 'stg' | 'prod' | 'test';
  */
 export type AddressRanges = string[];
 /**
+ * Id of a master key: a hash of it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "master_key_id".
+ */
+export type MasterKeyId = string;
+/**
  * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid` or `ipc`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
@@ -258,6 +265,7 @@ export interface Records {
   JobRun?: JobRun;
   JoinToken?: JoinToken;
   Liveness?: Liveness;
+  MasterKeys?: MasterKeys;
   MTLSPolicy?: MTLSPolicy;
   NodeReport?: NodeReport;
   Node?: Node;
@@ -1544,6 +1552,12 @@ export interface Controller {
    */
   ca_ids: string[];
   /**
+   * Master keys that it has.
+   *
+   * @maxItems 32
+   */
+  master_key_ids?: MasterKeyId[];
+  /**
    * Endpoints of the store. Agents and `photoncloud-ctl` learn new members from them.
    *
    * @maxItems 32
@@ -2273,6 +2287,38 @@ export interface Liveness {
   version: string;
 }
 /**
+ * Ids and states of the keys that encrypt secrets: key `master-keys`. Never a key itself.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "MasterKeys".
+ */
+export interface MasterKeys {
+  /**
+   * Id of a master key: a hash of it.
+   */
+  current: string;
+  /**
+   * Id of a master key: a hash of it.
+   */
+  next?: string;
+  /**
+   * Id of a master key: a hash of it.
+   */
+  previous?: string;
+  /**
+   * Those of these keys that controllers keep only in memory.
+   *
+   * @maxItems 3
+   */
+  sealed?: MasterKeyId[];
+  /**
+   * The last replaced keys, which controllers delete.
+   *
+   * @maxItems 32
+   */
+  retired?: MasterKeyId[];
+}
+/**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2772,10 +2818,7 @@ export interface SecretValue {
    */
   name: string;
   version: SecretVersion;
-  /**
-   * Id of the master key.
-   */
-  key_id: string;
+  key_id: MasterKeyId;
   /**
    * Nonce, ciphertext and tag of AES-256-GCM, in base64.
    */

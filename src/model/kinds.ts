@@ -38,6 +38,7 @@ export interface RecordByKind {
   'audit-head': t.AuditHead;
   secret: t.Secret;
   'secret-value': t.SecretValue;
+  'master-keys': t.MasterKeys;
 }
 export type Kind = keyof RecordByKind;
 export type AnyRecord = RecordByKind[Kind];
@@ -195,6 +196,7 @@ export const kinds = {
     operator: false,
   },
   'audit-head': { title: 'AuditHead', schema: 'audit-head', root: 'deployer', path: 'audit-heads/{writer}', aliases: [], operator: false },
+  'master-keys': { title: 'MasterKeys', schema: 'master-keys', path: 'master-keys', aliases: [], operator: false },
   secret: { title: 'Secret', schema: 'secret', path: 'secrets/{scope}/{name}', aliases: ['secrets'], operator: false },
   'secret-value': {
     title: 'SecretValue',

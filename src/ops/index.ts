@@ -54,6 +54,9 @@ export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 export { listHostCertificates } from './tls.ts';
 
+// The master key
+export { rotateKey, splitNewKey, unsealKey } from './secrets/master-key.ts';
+
 // Recovery
 export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';
 

@@ -23,10 +23,11 @@ export async function openIdentity(options: PersonOptions): Promise<{ own: Clien
   return { own: listed ?? (await register(options)), role: listed?.role ?? 'operator' };
 }
 
-/** Calls `use` with each live controller and its root, until a call does not throw `api_unreachable`. */
+/** Calls `use` with each live controller and its root, or with those at `only`, until a call does not throw `api_unreachable`. */
 export async function withController<R>(
   { clusterId, store }: Pick<PersonOptions, 'clusterId' | 'store'>,
   use: (api: string, rootPem: string) => Promise<R>,
+  only?: readonly string[],
 ): Promise<R> {
   const [{ kvs }, { kv }] = await Promise.all([store.list(prefixOf(clusterId, 'controller')), store.get(keyOf(clusterId, 'ca'))]);
   const controllers = kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
@@ -35,7 +36,7 @@ export async function withController<R>(
   const roots = authorities?.ok && authorities.kind === 'ca' ? trustedRoots(authorities.entry.record) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
   let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
-  for (const api of apis) {
+  for (const api of only ?? apis) {
     let rootPem: string | undefined;
     try {
       ({ rootPem } = await findRoot(api, fingerprints, controllerMs));

@@ -1,5 +1,5 @@
-// init: creates the cluster's record and its CA. In a store with TLS, also creates the certificates of the store and the operator, and the
-// permissions of all clients.
+// init: creates the cluster's record, its CA and its master key. In a store with TLS, also creates the certificates of the store and the
+// operator, and the permissions of all clients.
 // Guarantees: never overwrites a record or a file.
 import { randomUUID } from 'node:crypto';
 import { access, constants, stat, writeFile } from 'node:fs/promises';
@@ -19,7 +19,7 @@ import { exposedEndpoint, exposure } from '#plan/store/store-tls.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { Context } from '#cli/context.ts';
-import { type CaOptions, type Generation, nextGeneration, recordGeneration } from './cert/ca-generation.ts';
+import { type CaOptions, type Generation, nextGeneration, recordFirstKeys } from './cert/ca-generation.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
 import { lacksOf } from './store/members.ts';
 import { storeFlags, withNewStore } from './store/new-store.ts';
@@ -116,7 +116,7 @@ async function writeRecords(context: Context, options: InitOptions, record: Clus
   const write = { key: keyOf(clusterId, 'cluster'), value: encodeRecord(record), expect: 0 };
   if ((await store.get(keyOf(clusterId, 'ca'))).kv === undefined) {
     const generation = await nextGeneration(context, options, []);
-    await recordGeneration(generation, (facts) => writeFirstCa(context, facts, [write]));
+    await recordFirstKeys(context, options, generation, (facts) => writeFirstCa(context, facts, [write]));
     return generation;
   }
   await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);

@@ -14,6 +14,7 @@ import { renderTable, visible } from '#cli/output/table.ts';
 import { describeWritten, printDeleted, printWriteErrors } from '#cli/output/written.ts';
 import { finishWrite } from './apply.ts';
 import type { Streams } from './debug/index.ts';
+import { addRotateKeyCommand } from './master-key.ts';
 
 interface SecretHost {
   stdin: () => Promise<Uint8Array>;
@@ -89,6 +90,7 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
       return exitCodes.done;
     }),
   );
+  addRotateKeyCommand(secrets, action);
 }
 
 /** In base64. */

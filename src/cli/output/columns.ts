@@ -295,6 +295,12 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     },
     { name: 'REASON', cell: (r) => r.reason },
   ],
+  'master-keys': [
+    { name: 'CURRENT', cell: (r) => r.current },
+    { name: 'KEPT', cell: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk') },
+    { name: 'NEXT', cell: (r) => r.next ?? '-' },
+    { name: 'PREVIOUS', cell: (r) => r.previous ?? '-' },
+  ],
   ca: [
     { name: 'CA', cell: (r) => r.authorities.map(({ ca_id }) => ca_id).join(',') },
     { name: 'STATE', cell: (r) => r.authorities.map(({ state }) => state).join(',') },

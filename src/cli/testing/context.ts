@@ -22,6 +22,7 @@ export function testContext(options: Partial<Context> = {}): TestContext {
       throw new Error('a simulated store has no other connection');
     },
     openAgents: new MemoryAgents().openAgents,
+    askAboutKey: () => Promise.reject(new Error('a simulated store has no controller')),
     configFile: '/nowhere/config.toml',
     output: 'table',
     terminal: {

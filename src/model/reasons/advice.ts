@@ -328,6 +328,12 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   store_open: 'photoncloud-ctl store secure',
   backup_failed: 'read why on its machine: journalctl -u photoncloud-controller --grep backup',
   backup_old: 'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
+  sealed: 'give three shares: photoncloud-ctl cluster unseal',
+  master_key_lost: (_, { key }) =>
+    `start a controller that has it, or put the file master-${key}.key back into the CA directory. If it is lost: docs/master-key.md#if-the-key-is-lost`,
+  master_key_missing:
+    'it fetches the key from the other controllers; read why that fails: journalctl -u photoncloud-controller --grep master',
+  key_rotation_interrupted: 'start it again: photoncloud-ctl secret rotate-key, or photoncloud-ctl cluster seal',
   recovery_keys_differ: 'give all of them a new one: photoncloud-ctl cluster recovery-key',
 };
 

@@ -114,5 +114,20 @@ export const diagnosisReasons = {
     ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,
   ),
   recovery_keys_differ: row({}, () => 'the controllers encrypt their backups for different recovery keys'),
+  sealed: row(
+    { key: 'text' },
+    ({ key }) =>
+      `the cluster is sealed: no controller has the master key ${key}. Apps continue; changes of secrets wait, as do instances whose node lacks their secrets`,
+  ),
+  master_key_lost: row(
+    { controllers: 'texts', key: 'text' },
+    ({ controllers, key }) =>
+      `no running controller has the master key ${key} (${controllers.join(', ')}), so no secret can be read or set`,
+  ),
+  master_key_missing: row(
+    { controller: 'text', key: 'text' },
+    ({ controller, key }) => `the controller ${controller} lacks the master key ${key}`,
+  ),
+  key_rotation_interrupted: row({ key: 'text' }, ({ key }) => `a rotation waits: no running controller has the next master key ${key}`),
   store_open: row({ store: 'text' }, ({ store }) => `${store} has no access control: anyone who can reach it has full access`),
 } as const;

@@ -24,6 +24,7 @@ import mtlsPolicy from '#schemas/mtls-policy.json' with { type: 'json' };
 import node from '#schemas/node.json' with { type: 'json' };
 import nodeReport from '#schemas/node-report.json' with { type: 'json' };
 import revokedCertificate from '#schemas/revoked-certificate.json' with { type: 'json' };
+import masterKeys from '#schemas/master-keys.json' with { type: 'json' };
 import secret from '#schemas/secret.json' with { type: 'json' };
 import secretValue from '#schemas/secret-value.json' with { type: 'json' };
 import seenCalls from '#schemas/seen-calls.json' with { type: 'json' };
@@ -90,6 +91,7 @@ const files: Record<SchemaFile, unknown> = {
   'revoked-certificate': revokedCertificate,
   secret,
   'secret-value': secretValue,
+  'master-keys': masterKeys,
   'seen-calls': seenCalls,
   'call-target': callTarget,
   'tls-report': tlsReport,

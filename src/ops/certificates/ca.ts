@@ -27,8 +27,11 @@ export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> 
   });
 }
 
+/** `master_key_id`: of the cluster's first master key, unless it has one. */
+export type FirstKeys = GenerationFacts & { master_key_id?: string };
+
 /** Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA. */
-export async function addFirstCa(context: OpContext, generation: GenerationFacts): Promise<{ warnings: string[] }> {
+export async function addFirstCa(context: OpContext, generation: FirstKeys): Promise<{ warnings: string[] }> {
   const { store, clusterId } = context;
   // Read first: a caller removes the keys if this operation fails.
   const { kv } = await store.get(keyOf(clusterId, 'cluster'));
@@ -38,8 +41,11 @@ export async function addFirstCa(context: OpContext, generation: GenerationFacts
   };
 }
 
-/** As `addFirstCa`, and creates the records `more` in the same transaction. */
-export async function writeFirstCa(context: OpContext, generation: GenerationFacts, more: readonly Write[]): Promise<void> {
+/** As `addFirstCa`, and creates the records `others` in the same transaction. */
+export async function writeFirstCa(context: OpContext, generation: FirstKeys, others: readonly Write[]): Promise<void> {
+  const { master_key_id: current } = generation;
+  const key = keyOf(context.clusterId, 'master-keys');
+  const more = current === undefined ? others : [...others, { key, value: encodeRecord(validated('master-keys', { current })), expect: 0 }];
   const record = checkedRecord({ authorities: recordsOf(generation, 'signing', context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'ca'), value: encodeRecord(record), expect: 0 };
   await commitAudited(context, { writes: [...more, write] }, [

@@ -52,6 +52,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const broken: string[] = [];
   const access = inspectStore(context, (store) => store.state());
   const people = inspectStore(context, (store) => store.people(context.operator));
+  const masterKeys = known(() => recordOf(context, 'master-keys'));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(() => recordsOf(context, kind, ids, broken));
   const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
@@ -76,7 +77,13 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const isNode = own !== undefined && isKnown(own);
   const nodes = isNode ? { value: own.value ? [own.value] : [] } : allNodes;
   const records = { isNode, meta, authorities, revoked, nodes, controllers, alive, issued, nodeCertificates, assigned, broken };
-  return { ...records, format: isKnown(format) ? format.value : undefined, access: await access, people: await people };
+  return {
+    ...records,
+    format: isKnown(format) ? format.value : undefined,
+    access: await access,
+    people: await people,
+    masterKeys: await masterKeys,
+  };
 }
 
 async function recordsOf<K extends Kind>(

@@ -4,11 +4,12 @@ import type { SecretsContext } from '#ops/secrets/context.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
 import { Vault } from '#store/secrets/vault.ts';
 
-const master = Promise.resolve(masterKeyOf());
+const key = masterKeyOf();
+const guard = { key: 'absent', modRevision: 0 };
 
 /** The vault of a test cluster. */
 export function vaultOf(context: OpContext): Vault {
-  return new Vault({ ...context, keys: { current: () => master, find: () => master } });
+  return new Vault({ ...context, keys: { current: () => Promise.resolve({ key, guard }), find: () => Promise.resolve(key) } });
 }
 
 export function memorySecrets(context: OpContext): SecretsContext['openSecrets'] {

@@ -9,7 +9,7 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities } from '#model/generated.ts';
 import { signingCa, trustedRoots } from '#plan/security/ca-record.ts';
 import { type Authorities, createdAt, listGenerations, loadGeneration, noGeneration, type RootAuthority } from './authority.ts';
-import { type MasterKeys, openMasterKeys } from './master-keys.ts';
+import { MasterKeyFiles } from './master-keys.ts';
 
 const rereadMs = 3000;
 /** Limit of the controller's own record. */
@@ -18,7 +18,7 @@ const maxListedIds = 16;
 /** The generations on disk, combined with the store's record of which one signs and which are trusted. */
 export interface CaDirectory {
   /** Of secrets. */
-  readonly masterKeys: MasterKeys;
+  readonly masterKeys: MasterKeyFiles;
   /** The CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the directory lacks its key. */
   signing(): Authority;
   /** The trusted roots that the directory has, in one PEM; never empty. Throws as `signing` does. */
@@ -57,7 +57,7 @@ export async function openCaDirectory(options: CaDirectoryOptions): Promise<CaDi
 }
 
 class PolledCaDirectory implements CaDirectory {
-  readonly masterKeys: MasterKeys;
+  readonly masterKeys: MasterKeyFiles;
   readonly #options: CaDirectoryOptions;
   readonly #handlers = new Set<() => void>();
   /** The last logged error of each unusable generation. */
@@ -69,7 +69,7 @@ class PolledCaDirectory implements CaDirectory {
 
   constructor(options: CaDirectoryOptions) {
     this.#options = options;
-    this.masterKeys = openMasterKeys(options.caDir);
+    this.masterKeys = new MasterKeyFiles(options.caDir, options.passphrase);
   }
 
   async open(): Promise<void> {

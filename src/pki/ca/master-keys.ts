@@ -1,50 +1,76 @@
-// The master key of secrets, in the CA directory of controllers.
-import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
+// The master keys of secrets, in the CA directory of controllers: one file for each, named after its id.
+// Guarantees: a file is written atomically, belongs to the owner of the directory, and has the passphrase of the CA's keys.
+import { createPrivateKey, randomBytes } from 'node:crypto';
+import { lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
-import { readSecretFile, writeNew } from './authority.ts';
+import { writePrivateKey } from '#pki/x509/keys.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { readSecretFile } from './authority.ts';
 
 export interface MasterKey {
   id: string;
   key: Buffer;
 }
 
-/** The master keys of one controller. Both calls throw `invalid_config` if it lacks the key. */
-export interface MasterKeys {
-  /** The key for new values. */
-  current(): Promise<MasterKey>;
-  find(id: string): Promise<MasterKey>;
-}
-
-const fileIn = (caDir: string): string => join(caDir, 'master.key');
-const advice = 'Copy the CA directory from another controller: photoncloud-ctl control-plane sync';
-
 export function masterKeyOf(key: Buffer = randomBytes(32)): MasterKey {
   return { id: sha256Hex(Buffer.concat([Buffer.from('photoncloud master key'), key])).slice(0, 16), key };
 }
 
-/** Keeps an existing key. */
-export async function createMasterKey(caDir: string): Promise<void> {
-  if (!existsSync(fileIn(caDir))) await writeNew(fileIn(caDir), `${masterKeyOf().key.toString('hex')}\n`, 0o600);
+/** PKCS #8 of an Ed25519 key, which is any 32 bytes: so the file has the format and the encryption of the CA's keys. */
+const header = Buffer.from('302e020100300506032b657004220420', 'hex');
+
+export function writeMasterKey({ key }: MasterKey, passphrase?: string): string {
+  return writePrivateKey(createPrivateKey({ key: Buffer.concat([header, key]), format: 'der', type: 'pkcs8' }), passphrase);
 }
 
-/** Reads the file at the first use, and again after a failure. */
-export function openMasterKeys(caDir: string): MasterKeys {
-  const where = fileIn(caDir);
-  let known: MasterKey | undefined;
-  const current = async (): Promise<MasterKey> => {
-    if (known) return known;
-    const text = (await readSecretFile(where, 4096, advice)).trim();
-    if (!/^[0-9a-f]{64}$/.test(text)) throw new PhotonError('invalid_config', 'the file is damaged', { where, next: advice });
-    return (known = masterKeyOf(Buffer.from(text, 'hex')));
-  };
-  const find = async (id: string): Promise<MasterKey> => {
-    const found = await current();
-    if (found.id === id) return found;
-    known = undefined;
-    throw new PhotonError('invalid_config', `this controller lacks the master key ${id}`, { where, next: advice });
-  };
-  return { current, find };
+export function readMasterKey(pem: string, passphrase = ''): MasterKey {
+  return masterKeyOf(createPrivateKey({ key: pem, passphrase }).export({ type: 'pkcs8', format: 'der' }).subarray(header.length));
+}
+
+/** Every call throws `invalid_config` if a file is unusable. */
+export class MasterKeyFiles {
+  readonly #dir: string;
+  readonly #passphrase: string | undefined;
+
+  constructor(caDir: string, passphrase?: string) {
+    this.#dir = caDir;
+    this.#passphrase = passphrase;
+  }
+
+  async ids(): Promise<string[]> {
+    return (await diskFiles.list(this.#dir)).flatMap((name) => /^master-([0-9a-f]{16})\.key$/.exec(name)?.[1] ?? []);
+  }
+
+  async read(id: string): Promise<MasterKey> {
+    const where = this.#pathOf(id);
+    const pem = await readSecretFile(where, 4096, 'Check its owner');
+    try {
+      const found = readMasterKey(pem, this.#passphrase);
+      if (found.id === id) return found;
+    } catch {
+      // Reported below.
+    }
+    throw new PhotonError('invalid_config', 'the file is damaged, or needs another passphrase', {
+      where,
+      next: 'Provide the passphrase of the CA, or copy the file from another controller',
+    });
+  }
+
+  async save(key: MasterKey): Promise<void> {
+    await diskFiles.write(this.#pathOf(key.id), writeMasterKey(key, this.#passphrase), 0o600);
+    if (process.getuid?.() !== 0) return;
+    const { gid, uid } = await stat(this.#dir);
+    await lchown(this.#pathOf(key.id), uid, gid);
+  }
+
+  /** Also removes the temporary file of an interrupted `save`. */
+  async remove(id: string): Promise<void> {
+    for (const name of await readdir(this.#dir)) if (name.startsWith(`master-${id}.`)) await diskFiles.remove(join(this.#dir, name));
+  }
+
+  #pathOf(id: string): string {
+    return join(this.#dir, `master-${id}.key`);
+  }
 }

@@ -11,7 +11,7 @@ import { checkHolders } from './own-certificates.ts';
 import { checkIngress } from './ingress.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
-import { checkBackups, checkStore } from './store.ts';
+import { checkBackups, checkMasterKey, checkStore } from './store.ts';
 
 /** They send no request to an app. */
 export const usualTopics = ['cert', 'store', 'machine'] as const;
@@ -20,7 +20,7 @@ export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,
-  store: ({ nowMs, store }) => [...checkStore(store), ...checkBackups(store, nowMs)],
+  store: ({ nowMs, store }) => [...checkStore(store), ...checkMasterKey(store), ...checkBackups(store, nowMs)],
   machine: checkHost,
   ingress: ({ ingress }) => (ingress ? checkIngress(ingress) : []),
 };

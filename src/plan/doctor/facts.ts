@@ -5,6 +5,7 @@ import type {
   ClusterMeta,
   Controller,
   IssuedCertificate,
+  MasterKeys,
   Node,
   RevokedCertificate,
 } from '#model/generated.ts';
@@ -95,6 +96,7 @@ export interface StoreFacts {
   nodeCertificates: Known<readonly CertificateBinding[]>;
   /** `NODE/SERVICE` of assignments, at least those of this node. */
   assigned: Known<ReadonlySet<string>>;
+  masterKeys?: Known<MasterKeys | undefined>;
   /** The configuration of etcd. */
   access: Known<StoreAccessFacts>;
   /** People with access; only this one if it may not list the others. */

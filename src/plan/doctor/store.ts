@@ -4,6 +4,7 @@ import { adviceOn } from '#model/reasons/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import { backupProblems } from '#plan/recovery/backups.ts';
+import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts, StoreSpace } from './facts.ts';
 import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
@@ -19,6 +20,16 @@ export function checkBackups({ controllers }: StoreFacts, nowMs: number): Findin
   const times = all.flatMap(({ backup }) => backup?.at ?? []).sort();
   const troubles = backupProblems(all, nowMs).map((problem) => warn(problem));
   return checkFindings('backup', troubles, times.length, `the newest backup is from ${times.at(-1)}`);
+}
+
+/** A node may not read the record. A sealed cluster is a warning: it is the expected state after a restart or a restore. */
+export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
+  if (!masterKeys || isNode || !isKnown(controllers)) return [];
+  const troubles = troublesOf(masterKeys, (record) =>
+    keyProblems(record, controllers.value).map((problem) => (problem.code === 'sealed' ? warn : fail)(problem)),
+  );
+  const having = controllers.value.filter(({ master_key_ids: ids = [] }) => ids.length > 0);
+  return checkFindings('master_key', troubles, having.length, 'the controllers have the master key of secrets');
 }
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {

@@ -14,6 +14,8 @@ export interface BackupBasis {
   /** The public half of the recovery key. */
   recipient: string;
   caIds: readonly string[];
+  /** Of the master keys that the secrets need. */
+  keyIds: readonly string[];
   nodeIds: readonly string[];
   /** Fingerprints of revoked certificates. */
   certificates: readonly string[];
@@ -24,8 +26,8 @@ export interface Backup {
   atMs: number;
 }
 
-const digestOf = ({ caIds, certificates, nodeIds, recipient }: BackupBasis): string =>
-  sha256Hex([recipient, ...[caIds, nodeIds, certificates].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
+const digestOf = ({ caIds, certificates, keyIds, nodeIds, recipient }: BackupBasis): string =>
+  sha256Hex([recipient, ...[caIds, keyIds, nodeIds, certificates].map((ids) => ids.toSorted().join())].join(' ')).slice(0, 8);
 
 /** The name of a backup's file. With a basis, it is that of a controller's own backup. */
 export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {

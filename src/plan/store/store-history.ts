@@ -21,6 +21,7 @@ const decisive: ReadonlySet<Kind | undefined> = new Set<Kind>([
   'ingress',
   'policy',
   'ca',
+  'master-keys',
   'revoked-certificate',
   'service-address',
 ]);

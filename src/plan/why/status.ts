@@ -9,6 +9,7 @@ import { describeProblem } from '#model/validation/problem.ts';
 import { nameOfStore } from '#plan/access/etcd-caveats.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
 import { backupProblems } from '#plan/recovery/backups.ts';
+import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatOf, formatRefusal, parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { deniedCalls } from './denied-calls.ts';
 import { byId, idsOf, kindOf, recordsOf } from './entries.ts';
@@ -141,7 +142,9 @@ function findingsOf(facts: StatusFacts): StatusFinding[] {
   const out = trustFindings(facts);
   if (access?.isFull)
     out.unshift(findingOf('store', explain('store_full', { problem: `${nameOfStore(access)} is out of space and accepts no writes` })));
-  for (const problem of backupProblems(recordsOf(all, 'controller'), facts.nowMs)) out.push(findingOf('cluster', explainReason(problem)));
+  const controllers = recordsOf(all, 'controller');
+  for (const problem of [...keyProblems(recordsOf(all, 'master-keys')[0], controllers), ...backupProblems(controllers, facts.nowMs)])
+    out.push(findingOf('cluster', explainReason(problem)));
   if (waiting > 0) out.push(findingOf('cluster', explain('machine_waiting', { machines: waiting })));
   for (const key of strays) out.push(findingOf(key, explain('unknown_key')));
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));

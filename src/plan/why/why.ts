@@ -13,6 +13,8 @@ import { machineOf } from '#plan/cluster/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/cluster/placement/ports.ts';
 import { type ClusterMemory, type ClusterTables, emptyMemory } from '#plan/cluster/state/snapshot.ts';
 import { signingApis } from '#plan/node/certificates/controller-order.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import { explain as explainCode, explainReason } from '#model/reasons.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
@@ -45,6 +47,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
   else if (subject.kind === 'node') found = explainNode(why, first);
   else found = explainRun(why, first, second);
   if (!found) return undefined;
+  if (subject.kind !== 'node') explainMasterKey(why, first);
   const { answer } = why;
   if (answer.blocked.some(({ reason }) => reason === 'mass_loss')) {
     const { node_grace_s: graceS } = timingsOf(why.tables.meta?.record);
@@ -121,6 +124,15 @@ function explainCluster(why: Why): void {
       about: { edit: editCommand('cluster') },
     });
   }
+}
+
+/** A service without secrets can wait for the key too, such as for the login of its registry. */
+function explainMasterKey(why: Why, name: string): void {
+  const { controllers, masterKeys, services } = why.tables;
+  if (why.answer.blocked.length === 0 && secretsOf(services.get(name)?.record ?? {}).length === 0) return;
+  const live = [...controllers.values()].map(({ record }) => record);
+  for (const problem of keyProblems(masterKeys?.record, live))
+    if (problem.code === 'sealed' || problem.code === 'master_key_lost') why.block('the cluster', explainReason(problem));
 }
 
 function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[] {

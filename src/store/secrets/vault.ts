@@ -9,20 +9,27 @@ import type { Secret } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { clusterScope, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
-import type { MasterKeys } from '#pki/ca/master-keys.ts';
+import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
-import type { Clock, Store } from '#platform/ports.ts';
+import type { Clock, Guard, Store } from '#platform/ports.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt } from './cipher.ts';
 import { findUsers } from './uses.ts';
+
+/** The master keys of one controller. Both calls throw `invalid_config` if it lacks the key. */
+export interface VaultKeys {
+  /** The key for new values, as long as `guard` holds. */
+  current(): Promise<{ key: MasterKey; guard: Guard }>;
+  find(id: string): Promise<MasterKey>;
+}
 
 export interface VaultOptions {
   store: Store;
   clusterId: string;
   clock: Clock;
   audit: AuditChain;
-  keys: MasterKeys;
+  keys: VaultKeys;
 }
 
 export interface Stored {
@@ -67,7 +74,13 @@ export class Vault {
         next: 'Set the secret again',
       });
     const { ciphertext, key_id: keyId } = parsed.entry.record;
-    return decrypt(await keys.find(keyId), clusterId, id, ciphertext);
+    try {
+      return decrypt(await keys.find(keyId), clusterId, id, ciphertext);
+    } catch (thrown) {
+      // A rotation may have ended since the value was read.
+      if ((await store.get(kv.key)).kv?.modRevision !== kv.modRevision) return this.value(id);
+      throw thrown;
+    }
   }
 
   /** A version for a person, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
@@ -132,13 +145,14 @@ export class Vault {
         const valueKey = this.#valueKey({ scope, name, version: one });
         return { key: valueKey, expect: kvs.find((kv) => kv.key === valueKey)?.modRevision ?? 0 };
       };
+      const master = await keys.current();
       const writes = [
         { key, expect, value: encodeRecord({ scope, name, versions: kept } satisfies Secret) },
-        { ...writeOf(version), value: encodeRecord(encrypt(await keys.current(), clusterId, content, content.value)) },
+        { ...writeOf(version), value: encodeRecord(encrypt(master.key, clusterId, content, content.value)) },
         ...dropped.map(writeOf),
       ];
       const action = expect === 0 ? 'secret_created' : 'secret_updated';
-      return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` });
+      return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` }, [master.guard]);
     });
     return isChanged;
   }
@@ -161,8 +175,8 @@ export class Vault {
   }
 
   /** False after a conflict. */
-  async #commit(writes: readonly Write[], act: Omit<Act, 'result'>): Promise<boolean> {
-    const outcome = await this.#options.audit.commit({ writes }, [{ ...act, result: 'done' }]);
+  async #commit(writes: readonly Write[], act: Omit<Act, 'result'>, guards: readonly Guard[] = []): Promise<boolean> {
+    const outcome = await this.#options.audit.commit({ writes, guards }, [{ ...act, result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;
     return outcome.status === 'done';
   }

@@ -4,11 +4,13 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { PhotonError } from '#model/errors.ts';
+import { keyOf } from '#model/keys.ts';
 import { parseTimestamp } from '#model/time.ts';
+import type { FirstKeys } from '#ops/certificates/ca.ts';
 import type { AuthorityRecord } from '#plan/security/ca-record.ts';
 import { type Authorities, createAuthorities, listGenerations, loadAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
-import { createMasterKey } from '#pki/ca/master-keys.ts';
+import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { readCertificate } from '#pki/x509/certificate.ts';
 import type { Context } from '#cli/context.ts';
 
@@ -44,13 +46,13 @@ export async function nextGeneration(
       next: 'Choose another directory with --ca-dir',
     });
   }
-  const keyOf = ({ root }: Authorities): string => resolve(rootOut ?? join(dirname(resolve(caDir)), `root-${root.caId}.key`));
+  const rootKeyOf = ({ root }: Authorities): string => resolve(rootOut ?? join(dirname(resolve(caDir)), `root-${root.caId}.key`));
   if (latest && readCertificate(latest.issuing.certificate.raw).notAfter > newestMs) {
-    const rootKey = existsSync(keyOf(latest)) ? keyOf(latest) : undefined;
+    const rootKey = existsSync(rootKeyOf(latest)) ? rootKeyOf(latest) : undefined;
     return { authorities: latest, dir: resolve(caDir, latest.issuing.caId), found: true, rootKey };
   }
   const authorities = createAuthorities({ clusterId, now: clock.now() });
-  const rootKey = keyOf(authorities);
+  const rootKey = rootKeyOf(authorities);
   return { authorities, dir: resolve(await saveAuthorities(caDir, authorities, { passphrase, rootOut: rootKey })), found: false, rootKey };
 }
 
@@ -60,12 +62,33 @@ export async function recordGeneration<T>(
   write: (facts: GenerationFacts) => Promise<T>,
 ): Promise<T> {
   try {
-    const written = await write(generationFacts(authorities));
-    await createMasterKey(dirname(dir));
-    return written;
+    return await write(generationFacts(authorities));
   } catch (thrown) {
-    const unsure = thrown instanceof PhotonError && thrown.class === 'retryable';
-    if (!found && !unsure) for (const path of [dir, rootKey]) if (path !== undefined) await rm(path, { recursive: true, force: true });
+    if (!found && !isUnsure(thrown))
+      for (const path of [dir, rootKey]) if (path !== undefined) await rm(path, { recursive: true, force: true });
     throw thrown;
   }
+}
+
+const isUnsure = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.class === 'retryable';
+
+/** As `recordGeneration`, with the first master key. A cluster that has lost only its CA keeps the one that it has. */
+export function recordFirstKeys<T>(
+  { clusterId, store }: Context,
+  { caDir, passphrase }: CaOptions,
+  generation: Generation,
+  write: (facts: FirstKeys) => Promise<T>,
+): Promise<T> {
+  return recordGeneration(generation, async (facts) => {
+    if ((await store.get(keyOf(clusterId, 'master-keys'))).kv) return write(facts);
+    const files = new MasterKeyFiles(caDir, passphrase);
+    const [found, ...more] = await files.ids();
+    if (found !== undefined && more.length === 0) return write({ ...facts, master_key_id: (await files.read(found)).id });
+    const key = masterKeyOf();
+    await files.save(key);
+    return write({ ...facts, master_key_id: key.id }).catch(async (thrown: unknown) => {
+      if (!isUnsure(thrown)) await files.remove(key.id);
+      throw thrown;
+    });
+  });
 }

@@ -16,13 +16,13 @@ import type { Context } from '#cli/context.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
-import { type CaOptions, type Generation, nextGeneration, recordGeneration } from './ca-generation.ts';
+import { type CaOptions, type Generation, nextGeneration, recordFirstKeys, recordGeneration } from './ca-generation.ts';
 
 /** Creates the first CA of a cluster. */
 export async function initCa(context: Context, options: CaOptions): Promise<number> {
   await checkNoCa(context);
   const generation = await nextGeneration(context, options, []);
-  const recorded = await recordGeneration(generation, (facts) => addFirstCa(context, facts));
+  const recorded = await recordFirstKeys(context, options, generation, (facts) => addFirstCa(context, facts));
   printResult(context, generationFields(generation), () => {
     context.terminal.out(`CA of cluster ${context.clusterId} created\n`);
     printGeneration(context, generation);

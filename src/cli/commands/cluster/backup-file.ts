@@ -1,4 +1,4 @@
-// The recovery key, and the file of a backup: `age` around gzip and an HMAC of it. Its first line has the CA, the others the store.
+// The recovery key, and the file of a backup: `age` around gzip and an HMAC of it. Its first line has the keys, the others the store.
 // Guarantees: nothing of a file is used before all of it is authenticated. No error contains a part of the recovery key.
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
@@ -22,6 +22,8 @@ export interface BackupHead {
   machine_id: string;
   /** The generations of the CA, in PEM. */
   authorities: { root: string; issuing: string; key: string }[];
+  /** In PEM. A sealed key is in no backup. */
+  master_keys: string[];
   /** `[backup]` of that machine's controller. */
   settings?: object;
 }

@@ -6,13 +6,16 @@ import { installPaths, unitPrograms } from '#model/installation.ts';
 import { timestamp } from '#model/time.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
+import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { backupKeysText, readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
 import { backupName } from '#plan/recovery/backups.ts';
+import { isSealed, keysInUse, neededKeys } from '#plan/secrets/master-keys.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { Summing } from '#store/copy.ts';
+import { readMasterKeys } from '#store/secrets/rotation.ts';
 import { verifiedNodes } from '#cli/commands/control-plane/machines.ts';
 import { asAdministrator } from '#cli/commands/store/admin.ts';
 import type { CaSource } from '#cli/commands/store/certificates.ts';
@@ -35,7 +38,7 @@ export interface CaPlace {
 export async function backUp(context: Context, named: string | undefined, place: CaPlace): Promise<number> {
   const file = named ?? backupName(context.clusterId, context.clock.now());
   await (place.ca ? writeBackup(context, file, place.ca) : fetchBackup(context, file, place));
-  printResult(context, { file }, () => context.terminal.out(`wrote ${file}: the store and the CA, encrypted for the recovery key\n`));
+  printResult(context, { file }, () => context.terminal.out(`wrote ${file}: the store and the keys, encrypted for the recovery key\n`));
   return exitCodes.done;
 }
 
@@ -49,7 +52,7 @@ async function writeBackup(context: Context, file: string, ca: CaSource): Promis
     (table) => table['backup'] as object | undefined,
     () => undefined,
   );
-  const head: Omit<BackupHead, 'photoncloud_backup'> = {
+  const head: Omit<BackupHead, 'photoncloud_backup' | 'master_keys'> = {
     cluster_id: context.clusterId,
     created_at: timestamp(context.clock.now()),
     machine_id: await readMachineId(),
@@ -66,10 +69,22 @@ async function writeBackup(context: Context, file: string, ca: CaSource): Promis
         where: context.endpoints.join(', '),
         next: 'Run photoncloud-ctl doctor store',
       });
-    await readStore(admin.connection, (facts, items) =>
-      writeBackupFile(file, keys, { photoncloud_backup: facts.photoncloud_export, ...head }, exportLines(facts, items, new Summing())),
-    );
+    await readStore(admin.connection, async (facts, items) => {
+      const whole = { photoncloud_backup: facts.photoncloud_export, ...head, master_keys: await masterKeysAt(admin, ca, facts.revision) };
+      return writeBackupFile(file, keys, whole, exportLines(facts, items, new Summing()));
+    });
   });
+}
+
+/** Throws `not_found` if they would not decrypt the secrets of that revision. */
+async function masterKeysAt(admin: Context, { dir, passphrase }: CaSource, revision: number): Promise<string[]> {
+  const files = new MasterKeyFiles(dir, passphrase);
+  const [record, ids] = [(await readMasterKeys(admin, revision))?.record, await files.ids()];
+  const missing = record && keysInUse(record).find((id) => !isSealed(record, id) && !ids.includes(id));
+  if (missing !== undefined)
+    throw new PhotonError('not_found', `lacks the master key ${missing}`, { where: dir, next: 'See: photoncloud-ctl status' });
+  const needed = record ? neededKeys(record).filter((id) => ids.includes(id)) : ids;
+  return Promise.all(needed.map(async (id) => writeMasterKey(await files.read(id))));
 }
 
 /** The nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */

@@ -5,14 +5,17 @@ import { exitCodes } from '#model/errors.ts';
 import { confirmRestore } from '#ops/restore.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { Action } from '#cli/command.ts';
+import { addSealCommands } from '#cli/commands/master-key.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import type { CaPlace } from './backup.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
-export function addClusterCommands(program: Command, action: Action, env: Environment): void {
-  const cluster = program.command('cluster').description('back up the cluster, and reconnect its nodes after a restore or a new address');
+export function addClusterCommands(program: Command, action: Action, env: Environment, stdin: () => Promise<Uint8Array>): void {
+  const cluster = program
+    .command('cluster')
+    .description('back up or seal the cluster, and reconnect its nodes after a restore or a new address');
   const withCa = (name: string, description: string) =>
     cluster
       .command(name)
@@ -24,13 +27,14 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     env,
     ca: options.caDir === undefined ? undefined : { dir: options.caDir, passphrase: await readPassphrase(env, options.passphraseFile) },
   });
-  withCa('backup', 'write the store and the CA to one encrypted file, for install --restore')
+  withCa('backup', 'write the store, the CA and the master key to one encrypted file, for install --restore')
     .argument('[file]', 'default: CLUSTER-TIME.age')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
     .action(action(async (context, file, options) => (await import('./backup.ts')).backUp(context, file, await placeOf(options))));
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
     action(async (context, options) => (await import('./backup.ts')).replaceRecoveryKey(context, await placeOf(options))),
   );
+  addSealCommands(cluster, action, stdin);
   cluster
     .command('reconnect')
     .description('point all nodes at the first machine over SSH, after a restore or a change of its address')

@@ -164,7 +164,9 @@ export async function removeMachine(context: Context & Destinations, name: strin
       for (const file of await machines.step(ip, healthy, 'leave', { known })) say(context, ip, `keeps ${file}, which has no known copy`);
     } catch (thrown) {
       say(context, ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
-      terminal.err(`If the machine returns, run this command again. If others may get its disk, replace the CA: ${rotation}\n`);
+      terminal.err(
+        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key\n`,
+      );
     }
     return await report(context, healthy);
   } finally {

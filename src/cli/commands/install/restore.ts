@@ -11,6 +11,7 @@ import { timestamp } from '#model/time.ts';
 import { changeRecord } from '#ops/records/change.ts';
 import { readRestore } from '#ops/restore.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
+import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import { atAddress, lostNodeId, nodeToTakeOver, type Restore, restoreRisks } from '#plan/recovery/restore.ts';
@@ -66,7 +67,7 @@ export async function restoreCluster(host: InstallHost, backup: OpenedBackup, ma
   await rename(restoring, installPaths.store);
 }
 
-async function saveCa({ authorities, cluster_id: clusterId }: BackupHead): Promise<void> {
+async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterKeys }: BackupHead): Promise<void> {
   const read = (certPem: string) => {
     const certificate = new X509Certificate(certPem);
     return { certPem, certificate, caId: caIdOf(certificate.publicKey) };
@@ -75,6 +76,7 @@ async function saveCa({ authorities, cluster_id: clusterId }: BackupHead): Promi
     const issuing = { ...read(one.issuing), key: readPrivateKey(one.key) };
     if (!existsSync(join(ca.dir, issuing.caId))) await saveAuthorities(ca.dir, { clusterId, root: read(one.root), issuing });
   }
+  for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
 async function fillStore(context: Context, { head, store }: OpenedBackup, machine: { ip: string; hasJoined: boolean }): Promise<void> {

@@ -86,7 +86,11 @@ export async function readStore<T>(
 export async function exportStore(context: StoreContext, path: string): Promise<number> {
   const write = (await isDirectory(path)) ? writeDirectoryExport : writeFileExport;
   const { summary, written } = await readStore(context.connection, (facts, items) => write(path, facts, items));
-  return printSummary(context, `written to ${path}`, written, summary);
+  const code = printSummary(context, `written to ${path}`, written, summary);
+  context.terminal.err(
+    'The master key is not in the export, and no secret can be read without it. It is in: photoncloud-ctl cluster backup\n',
+  );
+  return code;
 }
 
 /** Until an upgrade is finished, the previous release can import an export too. */

@@ -48,6 +48,7 @@ export interface ClusterTables {
   /** Node → what its agent reports. Only `../reports/` reads it: everything else is decided on the copies. */
   readonly reports: Map<string, NodeReports>;
   authorities: Entry<t.CertificateAuthorities> | undefined;
+  masterKeys: Entry<t.MasterKeys> | undefined;
   /** Only living controllers. */
   readonly controllers: Map<string, Entry<t.Controller>>;
   /** Broken records of all kinds, by key: unknown, never absent. */
@@ -175,6 +176,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     policies: new Map(),
     reports: new Map(),
     authorities: undefined,
+    masterKeys: undefined,
     controllers: new Map(),
     invalid: new Map(),
     touched: new Map(),
@@ -262,6 +264,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
     case 'policy':
       tables.policies.set(parsed.entry.record.policy_id, parsed.entry);
       return;
+    case 'master-keys':
+      tables.masterKeys = parsed.entry;
+      return;
     case 'ca':
       tables.authorities = parsed.entry;
       return;
@@ -347,6 +352,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'issued-certificate') unnest(tables.issued, service, node);
   else if (kind === 'node-certificate') tables.nodeBindings.delete(node);
   else if (kind === 'revoked-certificate') tables.revoked.delete(ids['fingerprint_sha256'] ?? '');
+  else if (kind === 'master-keys') tables.masterKeys = undefined;
   else if (kind === 'ca') tables.authorities = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
   else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');

@@ -1,0 +1,71 @@
+// Rotates, seals and unseals the master key. Controllers do the work, and finish it also if the caller ends.
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Controller } from '#model/generated.ts';
+import type { OpContext } from '#ops/context.ts';
+import { readValid } from '#ops/records/change.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
+import { parseShare } from '#plan/secrets/shares.ts';
+
+export interface KeysContext extends OpContext {
+  /** Asks the first controller that answers, or the one with these addresses. Throws `api_unreachable`, and `api_denied` below the role operator. */
+  askAboutKey: (request: KeyRequest, apis?: readonly string[]) => Promise<KeyAnswer>;
+}
+
+const checkMs = 200;
+const patienceMs = 600_000;
+
+async function liveControllers(context: OpContext): Promise<Controller[]> {
+  return (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
+}
+
+/** The shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. */
+export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 'is_lost'>): Promise<{ key_id: string; shares: string[] }> {
+  const { key_id: id = '', shares = [] } = await context.askAboutKey({ ...input, action: 'split' });
+  return { key_id: id, shares };
+}
+
+/**
+ * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each step, and returns when
+ * no live controller has the previous key. Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
+ */
+export async function* rotateKey(
+  context: KeysContext,
+  input: Omit<KeyRequest, 'action'>,
+): AsyncGenerator<{ step: string }, { key_id: string }> {
+  const { clock, signal } = context;
+  const { key_id: id = '' } = await context.askAboutKey({ ...input, action: 'rotate' });
+  const untilMs = clock.monotonic() + patienceMs;
+  for (let last = ''; ; await clock.sleep(checkMs, signal)) {
+    const { record } = await readValid(context, 'master-keys', []);
+    if ((record.next ?? record.current) !== id)
+      throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, { next: 'See: photoncloud-ctl audit list' });
+    const step = rotationStep(record, id, await liveControllers(context));
+    if (step === undefined) return { key_id: id };
+    if (clock.monotonic() > untilMs)
+      throw new PhotonError('timeout', `timed out while ${step}; the rotation continues`, { next: 'See: photoncloud-ctl status' });
+    if (step !== last) yield { step };
+    last = step;
+  }
+}
+
+/** Gives shares to all live controllers, which keep them until they have enough. Without shares, it only asks. Throws `invalid_argument`. */
+export async function unsealKey(
+  context: KeysContext,
+  { shares }: { shares: string[] },
+): Promise<{ shares_needed: number; warnings: string[] }> {
+  for (const share of shares) parseShare(share);
+  // The record of a killed controller stays for a moment, beside that of its successor.
+  const apis = new Map((await liveControllers(context)).flatMap(({ api }) => (api.length > 0 ? [[api.join(), api]] : [])));
+  const answers = await Promise.allSettled([...apis.values()].map((api) => context.askAboutKey({ action: 'unseal', shares }, api)));
+  const needed = answers.flatMap((one) => (one.status === 'fulfilled' ? (one.value.shares_needed ?? []) : []));
+  const errors = answers.flatMap((one) => (one.status === 'rejected' ? asPhotonError(one.reason) : []));
+  const refusal = errors.find(({ code }) => code !== 'api_unreachable');
+  if (needed.length === 0)
+    throw refusal ?? errors[0] ?? new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'Start one first' });
+  // One controller is enough: the others fetch the key from it.
+  return {
+    shares_needed: Math.min(...needed),
+    warnings: errors.map((error) => `a controller has not taken the share: ${error.describe()}`),
+  };
+}

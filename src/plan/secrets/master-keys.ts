@@ -1,0 +1,123 @@
+// Decides the life of the master key: which controller needs which key, the steps of a rotation, and what the operator must know. Pure.
+// Guarantees: a key encrypts only after all live controllers have it. A controller deletes only keys that the record lists as retired, and
+// only if it has the current one. A sealed key is never saved.
+import type { Controller, MasterKeys } from '#model/generated.ts';
+import { type Reason, reasonOf } from '#model/reasons.ts';
+
+/** What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the cluster. */
+export interface KeyRequest {
+  action: 'split' | 'rotate' | 'unseal';
+  shares?: string[];
+  /** Replace a sealed key by one on disk. */
+  to_disk?: boolean;
+  /** Continue without the values of keys that no live controller has. */
+  is_lost?: boolean;
+}
+
+export interface KeyAnswer {
+  key_id?: string;
+  shares?: string[];
+  /** Until this controller can decrypt all values. */
+  shares_needed?: number;
+}
+
+/** The keys of one controller. */
+export interface OwnKeys {
+  inMemory: readonly string[];
+  onDisk: readonly string[];
+}
+
+export type KeyAction =
+  | { type: 'fetch'; id: string; apis: string[] }
+  | { type: 'save' | 'remove'; id: string }
+  | { type: 'switch'; record: MasterKeys }
+  /** Encrypt the values of the key `id` again, then write the record. */
+  | { type: 'retire'; id: string; record: MasterKeys };
+
+/** The limit of the schema. */
+const mostRetired = 32;
+
+/** The keys that values are encrypted with. */
+export const keysInUse = ({ current, previous }: MasterKeys): string[] => [current, previous ?? []].flat();
+export const neededKeys = (record: MasterKeys): string[] => [keysInUse(record), record.next ?? []].flat();
+export const isSealed = ({ sealed = [] }: MasterKeys, id: string): boolean => sealed.includes(id);
+
+const holds = ({ master_key_ids: ids = [] }: Controller, id: string): boolean => ids.includes(id);
+const nameOf = ({ controller_id: id, name = id }: Controller): string => name;
+/** A controller without a CA directory has no API, and needs no key. */
+const withApi = (controllers: readonly Controller[]): Controller[] => controllers.filter(({ api }) => api.length > 0);
+
+/** A key that belongs on disk counts only when it is there: else one power cut could lose it. */
+export function reportedKeys(record: MasterKeys | undefined, { inMemory, onDisk }: OwnKeys): string[] {
+  const unsaved = record ? neededKeys(record).filter((id) => !isSealed(record, id) && !onDisk.includes(id)) : [];
+  return inMemory.filter((id) => !unsaved.includes(id)).slice(-mostRetired);
+}
+
+/** A controller that does not trust its store only gets keys. */
+export function planKeys(record: MasterKeys, own: OwnKeys, controllers: readonly Controller[], isTrusted: boolean): KeyAction[] {
+  const { current, next, previous, retired = [] } = record;
+  const needed = neededKeys(record);
+  const actions = needed.flatMap((id): KeyAction[] => {
+    if (own.inMemory.includes(id)) return isSealed(record, id) || own.onDisk.includes(id) ? [] : [{ type: 'save', id }];
+    const apis = controllers.flatMap((one) => (holds(one, id) ? one.api : []));
+    return apis.length > 0 ? [{ type: 'fetch', id, apis }] : [];
+  });
+  const reported = reportedKeys(record, own);
+  if (!isTrusted || !reported.includes(current)) return actions;
+  for (const id of retired) if (!needed.includes(id) && [...own.inMemory, ...own.onDisk].includes(id)) actions.push({ type: 'remove', id });
+  if (previous !== undefined) {
+    if (reported.includes(previous)) actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
+  } else if (next !== undefined && reported.includes(next) && withApi(controllers).every((one) => holds(one, next)))
+    actions.push({ type: 'switch', record: changed(record, { current: next, previous: current }) });
+  return actions;
+}
+
+function changed(
+  { retired: before = [], sealed: all = [] }: Partial<MasterKeys>,
+  { current, next, previous }: { current: string; next?: string | undefined; previous?: string | undefined },
+  retiring?: string,
+): MasterKeys {
+  const keys = { current, ...(next !== undefined && { next }), ...(previous !== undefined && { previous }) };
+  const sealed = all.filter((id) => neededKeys(keys).includes(id));
+  const retired = [before, retiring ?? []].flat().slice(-mostRetired);
+  return { ...keys, ...(sealed.length > 0 && { sealed }), ...(retired.length > 0 && { retired }) };
+}
+
+/** Those of the keys in use that neither this controller nor a live one has. */
+export function lostKeys(record: MasterKeys, own: readonly string[], controllers: readonly Controller[]): string[] {
+  return keysInUse(record).filter((id) => !own.includes(id) && !controllers.some((one) => holds(one, id)));
+}
+
+/**
+ * The record that starts a rotation. It replaces a next key, which has encrypted nothing. Lost keys are not retired: a controller that
+ * returns with one keeps it.
+ */
+export function startRotation(record: MasterKeys | undefined, key: { id: string; isSealed: boolean }, lost: readonly string[]): MasterKeys {
+  const before = { ...record, sealed: [record?.sealed ?? [], key.isSealed ? key.id : []].flat() };
+  if (record && lost.length === 0) return changed(before, { ...record, next: key.id }, record.next);
+  const previous = record && keysInUse(record).find((id) => !lost.includes(id));
+  return changed(before, { current: key.id, previous }, record?.next);
+}
+
+/** What keeps controllers from using secrets, or from finishing a rotation. */
+export function keyProblems(record: MasterKeys | undefined, all: readonly Controller[]): Reason[] {
+  const controllers = withApi(all);
+  if (!record || controllers.length === 0) return [];
+  return neededKeys(record).flatMap((key): Reason[] => {
+    const lacking = controllers.filter((one) => !holds(one, key));
+    if (lacking.length < controllers.length) return lacking.map((one) => reasonOf('master_key_missing', { controller: nameOf(one), key }));
+    if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
+    return [isSealed(record, key) ? reasonOf('sealed', { key }) : reasonOf('master_key_lost', { controllers: lacking.map(nameOf), key })];
+  });
+}
+
+/** What the rotation to the key `id` waits for; undefined when it is complete. */
+export function rotationStep(record: MasterKeys, id: string, all: readonly Controller[]): string | undefined {
+  if (withApi(all).length === 0) return 'waiting for a controller';
+  const names = (isLate: (one: Controller) => boolean): string => withApi(all).filter(isLate).map(nameOf).join(', ');
+  const lacking = names((one) => !holds(one, id));
+  if (lacking !== '') return `waiting until these controllers have the new key: ${lacking}`;
+  if (record.current !== id || record.previous !== undefined) return 'encrypting the secrets again';
+  const keeping = names((one) => (record.retired ?? []).some((old) => holds(one, old)));
+  return keeping === '' ? undefined : `waiting until these controllers have deleted the previous key: ${keeping}`;
+}

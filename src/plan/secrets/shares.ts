@@ -1,0 +1,24 @@
+// The text of one share of a sealed master key. Pure.
+// Guarantees: a mistyped share is refused, as Shamir's scheme would give a wrong key without an error. No error contains a part of a share.
+import { sha256Hex } from '#model/digest.ts';
+import { PhotonError } from '#model/errors.ts';
+
+export const shareCount = 5;
+export const sharesNeeded = 3;
+
+export interface Share {
+  keyId: string;
+  /** In hex. Its last byte is its number. */
+  data: string;
+}
+
+const checksumOf = ({ data, keyId }: Share): string => sha256Hex(`${keyId}-${data}`).slice(0, 8);
+
+export const shareText = (share: Share): string => `share-${share.keyId}-${share.data}-${checksumOf(share)}`;
+
+/** Throws `invalid_argument`. */
+export function parseShare(text: string): Share {
+  const [, keyId = '', data = '', checksum] = /^share-([0-9a-f]{16})-([0-9a-f]{66})-([0-9a-f]{8})$/.exec(text.trim().toLowerCase()) ?? [];
+  if (checksum === checksumOf({ keyId, data })) return { keyId, data };
+  throw new PhotonError('invalid_argument', 'the share is mistyped or incomplete', { expected: 'share-…, as cluster seal has printed it' });
+}

@@ -11,6 +11,7 @@ import {
   type InstanceSecretsRequest,
   type JoinRequest,
   mostImages,
+  type PublicKeyRequest,
   type PushReport,
   type RefusalsReport,
   type SecretsRequest,
@@ -117,11 +118,13 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
+  is_encrypted: (value) => typeof value === 'boolean',
   version: text(16, /^[0-9a-f]{16}$/),
 };
 
-export function readSecretsRequest(body: Buffer): SecretsRequest {
+export function readSecretsRequest(body: Buffer): SecretsRequest | PublicKeyRequest {
   const fields = parse(body);
+  if (fields['action'] === 'public-key') return { action: 'public-key' };
   const needsValue = fields['action'] !== 'read' && fields['action'] !== 'delete';
   return check(fields, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
 }

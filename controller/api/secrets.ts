@@ -7,6 +7,7 @@ import {
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
   paths,
+  type PublicKeyRequest,
   secretMessageBytes,
   type SecretsAnswer,
   type SecretsRequest,
@@ -18,6 +19,7 @@ import { keyOf } from '#model/keys.ts';
 import { secretTitle } from '#model/secrets.ts';
 import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
 import type { Clock, Log, Store } from '#platform/ports.ts';
+import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Refusals } from './handshake-refusals.ts';
@@ -75,9 +77,11 @@ export class SecretsApi {
     this.#gate.close();
   }
 
-  async #answer({ role, user }: ClientCertificate, { action, name, scope, value = '', version }: SecretsRequest): Promise<SecretsAnswer> {
+  async #answer({ role, user }: ClientCertificate, request: SecretsRequest | PublicKeyRequest): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
-    const content = { scope, name, value: Buffer.from(value, 'base64') };
+    if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
+    const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
+    const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const refusal = secretRefusal(role, content);
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
@@ -85,10 +89,10 @@ export class SecretsApi {
     }
     switch (action) {
       case 'version':
-        return { version: (await vault.versionsOf([content]))[0] ?? '' };
+        return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
       case 'create':
       case 'set':
-        return vault.put(content, user, action === 'create');
+        return vault.put(await decryptContent(vault, content), user, action === 'create');
       case 'read': {
         const found = await vault.read({ scope, name }, version, user);
         return { version: found.version, value: found.value.toString('base64') };

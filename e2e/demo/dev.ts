@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { run } from '#e2e/harness/cluster.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
+import { digestsAt, secretApp, type SecretDigests } from '#e2e/harness/secret-app.ts';
+import { sha256Hex } from '#model/digest.ts';
 import { patienceMs, processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
 import {
   allowCalls,
@@ -90,6 +92,28 @@ async function killApp(dir: string, { cluster, call }: Stage): Promise<void> {
   check(answer.upstream?.upstream?.service === 'iam', 'calls reach iam again');
 }
 
+async function showSecret({ cluster }: Stage): Promise<void> {
+  heading('Give an app a secret, and change it while the app runs');
+  const secrets = [{ name: 'token', on_change: 'signal' }];
+  const service = { kind: 'Service', name: 'keeper', protocol: 'http', ports: { http: 80 }, run: { ...secretApp, secrets } };
+  const waitForToken = async (): Promise<SecretDigests> => {
+    const token = await must(cluster, ['secret', 'show', 'token']);
+    const [instance] = await instances(cluster, 'keeper');
+    return waitFor('the app to read its secret', async () => {
+      const seen = await digestsAt(host, instance?.port);
+      return seen.file === sha256Hex(token) && seen;
+    });
+  };
+  await must(cluster, ['secret', 'create', 'token', '--generate']);
+  await must(cluster, ['apply', '-f', '-', '--wait'], JSON.stringify(service));
+  const { pid } = await waitForToken();
+  check(true, 'the app has read the value from a file in memory');
+  say(await must(cluster, ['secret', 'set', 'token', '--generate', '--wait']));
+  check((await waitForToken()).pid === pid, 'the same process has read the new value, after a signal');
+  say(await must(cluster, ['secret', 'history', 'token']));
+  check((await cluster.ctl(['secret', 'delete', 'token'])).stderr.includes('in use'), 'a secret in use is not deleted');
+}
+
 async function show(dir: string, stage: Stage): Promise<void> {
   const { cluster } = stage;
   heading('Refuse all calls that no policy allows, as init does for a cluster with a secured store');
@@ -100,6 +124,7 @@ async function show(dir: string, stage: Stage): Promise<void> {
   await showCall(stage);
   await killApp(dir, stage);
   await scaleAndUpdate(stage);
+  await showSecret(stage);
   if (process.stdout.isTTY) {
     heading('The cluster keeps running until Ctrl-C');
     say(`   To use photoncloud-ctl in another shell, with the Node.js version that it needs:`);

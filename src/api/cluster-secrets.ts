@@ -6,7 +6,7 @@ import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
 import type { ClientIdentity } from './clients/register.ts';
-import { paths, secretMessageBytes, type SecretsAnswer, type SecretsRequest } from './protocol.ts';
+import { paths, type PublicKeyRequest, secretMessageBytes, type SecretsAnswer, type SecretsRequest } from './protocol.ts';
 
 /** Errors that every controller would give. */
 const finalCodes: readonly ErrorCode[] = [
@@ -57,11 +57,16 @@ export class ClusterSecrets {
     await this.#ask({ action: 'delete', scope, name });
   }
 
+  async publicKey(): Promise<string> {
+    const [{ public_key: key = '' } = {}] = await this.#ask({ action: 'public-key' });
+    return key;
+  }
+
   close(): Promise<void> {
     return this.#own.close();
   }
 
-  #ask(...requests: SecretsRequest[]): Promise<SecretsAnswer[]> {
+  #ask(...requests: (SecretsRequest | PublicKeyRequest)[]): Promise<SecretsAnswer[]> {
     return withController(this.#options, async (api, roots) => {
       const answers: SecretsAnswer[] = [];
       for (const body of requests) {
@@ -97,13 +102,13 @@ export async function askAboutKey(options: PersonOptions, body: KeyRequest, apis
 }
 
 function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
-  const { name, scope, value } = content;
+  const { isEncrypted, name, scope, value } = content;
   if (value.length > largestSecretBytes)
     throw new PhotonError('too_large', `the value has ${value.length} bytes`, {
       where: secretTitle(content),
       expected: `at most ${largestSecretBytes}`,
     });
-  return { action, scope, name, value: value.toString('base64') };
+  return { action, scope, name, value: value.toString('base64'), ...(isEncrypted && { is_encrypted: true }) };
 }
 
 function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {

@@ -10,7 +10,7 @@
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
-//   POST /v1/secrets        SecretsRequest; with a person's certificate → 200 SecretsAnswer
+//   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
@@ -149,13 +149,21 @@ export interface SecretsRequest {
   scope: string;
   name: string;
   value?: string;
+  /** `value` is encrypted to the cluster's public key. */
+  is_encrypted?: boolean;
   version?: string;
+}
+
+/** Every person may ask for the key to which values are encrypted. */
+export interface PublicKeyRequest {
+  action: 'public-key';
 }
 
 export interface SecretsAnswer {
   version?: string;
   changed?: boolean;
   value?: string;
+  public_key?: string;
 }
 
 /** Of a request or an answer with one value. */

@@ -11,6 +11,8 @@ export interface SecretVersionId extends SecretId {
 
 export interface SecretContent extends SecretId {
   value: Buffer;
+  /** `value` is a file of `age` for the cluster's public key. */
+  isEncrypted?: boolean;
 }
 
 /** As in Docker. */

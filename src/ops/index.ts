@@ -12,7 +12,7 @@ export { releaseVolumes } from './records/release-volumes.ts';
 export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
 
 // Secrets
-export { deleteSecret, listSecrets, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
+export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
 
 // Reading records
 export { followEvents, listEvents } from './events.ts';

@@ -172,3 +172,42 @@ test('an undo names its versions: those of the revision, unless they change with
   await run(context, ['secret', 'delete', 'token']);
   await expect(run(context, ['rollout', 'undo', 'web']), 2, /secret create token/);
 });
+
+async function encrypted(context: TestContext, input: string, ...flags: string[]): Promise<object> {
+  const args = ['secret', 'encrypt', 'token', '--from-file', '-', '-o', 'json', ...flags];
+  return JSON.parse(await expect(run(context, args, { input }), 0)) as object;
+}
+
+test('an encrypted secret is compared and applied together with its service, and updates its other users', async () => {
+  const context = await cluster();
+  const diff = (documents: object[]) => run(context, ['diff', '-f', '-'], { input: JSON.stringify(documents) });
+  const documents = [serviceOf('web'), await encrypted(context, 'one')];
+  assert.doesNotMatch(await expect(diff(documents), 1, /^\+ secret\/token\n.*\+ service\/web\n/s), /secret_missing/);
+  await expect(run(context, ['secret', 'history', 'token']), 1, /does not exist/);
+  await expect(apply(context, documents), 0, /^secret\/token created\nservice\/web created\n/);
+  assert.equal(await valueIn(context, 'web'), 'one');
+  const { revision } = await context.store.list('');
+  const again = [serviceOf('web'), await encrypted(context, 'one')];
+  await expect(diff(again), 0);
+  await expect(apply(context, again), 0, /^(\S+ unchanged\n){2}$/);
+  assert.equal((await context.store.list('')).revision, revision);
+  await expect(diff([await encrypted(context, 'two')]), 1, /^~ secret\/token\n.*~ service\/web\n/s);
+  await expect(apply(context, [await encrypted(context, 'two')]), 0, /token updated\nservice\/web updated/);
+  assert.equal(await valueIn(context, 'web'), 'two');
+});
+
+test('an encrypted value is refused under another name or stack, in another cluster, and so is a plaintext', async () => {
+  const context = await cluster();
+  const document = await encrypted(context, 'hunter2', '--stack', 'shop');
+  const others = [
+    { name: 'other' },
+    { stack: 'blog' },
+    { stack: undefined },
+    await encrypted(await cluster(), 'hunter2', '--stack', 'shop'),
+  ];
+  for (const other of others) await expect(apply(context, [{ ...document, ...other }]), 2, /for another name, stack or cluster/);
+  for (const other of [{ encrypted: 'hunter2' }, { value: 'hunter2' }])
+    assert.doesNotMatch(await expect(apply(context, [{ ...document, ...other }]), 2, /must/), /hunter2/);
+  await expect(apply(context, [document, document]), 2, /already defined/);
+  await expect(run(context, ['secret', 'list', '-o', 'json']), 0, /^\[\]/);
+});

@@ -1,15 +1,25 @@
-// secret create|set|list|show|history|delete: manages secrets.
+// secret create|set|list|show|history|delete|encrypt|public-key: manages secrets.
 // Guarantees: a value never comes from the arguments, and only `show` prints one.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { parseSecretId, secretTitle } from '#model/secrets.ts';
-import { deleteSecret, type Effect, type ListedVersion, listSecrets, secretHistory, setSecret, showSecret } from '#ops/secrets/secrets.ts';
+import { largestSecretBytes, parseSecretId, type SecretContent, type SecretName, secretTitle, stackOfScope } from '#model/secrets.ts';
+import {
+  deleteSecret,
+  type Effect,
+  type ListedVersion,
+  listSecrets,
+  readPublicKey,
+  secretHistory,
+  setSecret,
+  showSecret,
+} from '#ops/secrets/secrets.ts';
+import { encryptContent } from '#store/secrets/age.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';
 import { ageOf } from '#cli/output/columns.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, renderData } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';
 import { describeWritten, printDeleted, printWriteErrors } from '#cli/output/written.ts';
 import { finishWrite } from './apply.ts';
@@ -31,38 +41,14 @@ const effects: Readonly<Record<Effect, string>> = {
   later: 'only new instances get the new value',
 };
 
+const commandOn = (secrets: Command, name: string, description: string) =>
+  secrets.command(name).description(description).argument('<secret>').addOption(stackFlag());
+
 /** Adds the commands below `secret`. */
 export function addSecretCommands(program: Command, action: Action, host: SecretHost): void {
   const secrets = program.command('secret').description('manage passwords, keys and other secrets of services');
-  const command = (name: string, description: string) =>
-    secrets.command(name).description(description).argument('<secret>').addOption(stackFlag());
-  const withValue = (name: string, description: string) =>
-    command(name, description)
-      .option('--from-file <file>', 'read the value from a file, or from stdin with -')
-      .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
-      // Commander would print them.
-      .allowExcessArguments();
-  for (const [verb, description] of [
-    ['create', 'create a secret'],
-    ['set', 'create or change a secret, and update the services that use it'],
-  ] as const)
-    withValue(verb, description)
-      .addOption(allowFlag())
-      .addOption(waitFlag())
-      .action(
-        action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
-          const value = await readValue(context, host, { ...source, args, title: secretTitle(parseSecretId({ name, stack })) });
-          const written = await withConsent(context.terminal, { allowHostAccess }, (consent) =>
-            setSecret(context, { name, stack, value, isNew: verb === 'create', ...consent }),
-          );
-          const lines = written.flatMap((one) =>
-            one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
-          );
-          printResult(context, written, () => context.terminal.out(lines.map((line) => `${visible(line)}\n`).join('')));
-          printWriteErrors(context.terminal, written);
-          return finishWrite(context, written, wait);
-        }),
-      );
+  const command = (name: string, description: string) => commandOn(secrets, name, description);
+  addValueCommands(secrets, action, host);
   secrets
     .command('list')
     .description('list the secrets, and the services that use them')
@@ -90,15 +76,68 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
       return exitCodes.done;
     }),
   );
+  secrets
+    .command('public-key')
+    .description("print the cluster's public key, a recipient for age")
+    .action(
+      action(async (context) => {
+        printResult(context, await readPublicKey(context), ({ public_key: key }) => context.terminal.out(`${key}\n`));
+        return exitCodes.done;
+      }),
+    );
   addRotateKeyCommand(secrets, action);
 }
 
-/** In base64. */
-async function readValue(
+function addValueCommands(secrets: Command, action: Action, host: SecretHost): void {
+  const command = (name: string, description: string) =>
+    commandOn(secrets, name, description)
+      .option('--from-file <file>', 'read the value from a file, or from stdin with -')
+      .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
+      // Commander would print them.
+      .allowExcessArguments();
+  for (const [verb, description] of [
+    ['create', 'create a secret'],
+    ['set', 'create or change a secret, and update the services that use it'],
+  ] as const)
+    command(verb, description)
+      .addOption(allowFlag())
+      .addOption(waitFlag())
+      .action(
+        action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
+          const { value } = await readContent(context, host, { ...source, args, name, stack });
+          const written = await withConsent(context.terminal, { allowHostAccess }, (consent) =>
+            setSecret(context, { name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
+          );
+          const lines = written.flatMap((one) =>
+            one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
+          );
+          printResult(context, written, () => context.terminal.out(lines.map((line) => `${visible(line)}\n`).join('')));
+          printWriteErrors(context.terminal, written);
+          return finishWrite(context, written, wait);
+        }),
+      );
+  command('encrypt', 'print a manifest of a secret that only the controllers can decrypt').action(
+    action(async (context, name, source, { args }) => {
+      const content = await readContent(context, host, { ...source, args, name });
+      // The ciphertext has the limit of a value, and is a little longer.
+      const largest = largestSecretBytes - 1024;
+      if (content.value.length > largest)
+        throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
+      const encrypted = await encryptContent(content, (await readPublicKey(context)).public_key);
+      const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
+      printResult(context, document, () => context.terminal.out(`---\n${renderData('yaml', document)}`));
+      return exitCodes.done;
+    }),
+  );
+}
+
+async function readContent(
   { random, terminal }: Context,
   { stdin }: SecretHost,
-  { args, fromFile, generate, title }: { args: readonly string[]; fromFile?: string; generate?: true; title: string },
-): Promise<string> {
+  { args, fromFile, generate, ...named }: SecretName & { args: readonly string[]; fromFile?: string; generate?: true },
+): Promise<SecretContent> {
+  const id = parseSecretId(named);
+  const title = secretTitle(id);
   const refusal = (problem: string): PhotonError =>
     new PhotonError('invalid_argument', problem, { where: title, next: 'Use --from-file FILE, --from-file - for stdin, or --generate' });
   if (args.length > 1) throw refusal('the value must not be an argument, which other users can see');
@@ -113,7 +152,7 @@ async function readValue(
   else throw refusal('the value is missing');
   // The usual cause is a failed command before a pipe, and all apps would get it.
   if (value.length === 0) throw refusal('the value is empty');
-  return Buffer.from(value).toString('base64');
+  return { ...id, value: Buffer.from(value) };
 }
 
 function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): number {

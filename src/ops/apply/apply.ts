@@ -8,8 +8,10 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { parseWholeIds, writableKind } from '#ops/records/kinds.ts';
 import { checkExists } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
+import { planSecrets, previewSecrets, writeSecrets } from '#ops/secrets/change.ts';
+import { type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
 import type { Change } from './change.ts';
-import { type Manifest, parseManifests, type Source } from './manifest.ts';
+import { type Manifest, parseDocuments, parseManifests, type Source } from './manifest.ts';
 import { type Preview, previewChanges } from './preview.ts';
 import { planChanges, writeChanges } from './write.ts';
 
@@ -23,14 +25,25 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
   return changes;
 }
 
-/** Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. */
-export async function applyDocuments(context: OpContext, { sources, ...consent }: Documents): Promise<Written[]> {
-  return writeChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })), consent);
+/**
+ * Creates or updates the record of each document. A failed write does not stop the others: see `error` in the result. A document of a secret
+ * needs a controller, and also updates the other services that use it.
+ */
+export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
+  const { contents, manifests } = parseDocuments(sources, { clusterId: context.clusterId });
+  if (contents.length === 0) return writeChanges(context, await plan(context, manifests), consent);
+  await checkExists(context);
+  return withSecrets(context, async (secrets) =>
+    writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), consent),
+  );
 }
 
 /** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
-export async function diffDocuments(context: OpContext, { sources, ...consent }: Documents): Promise<Preview> {
-  return previewChanges(context, await plan(context, parseManifests(sources, { clusterId: context.clusterId })), consent);
+export async function diffDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Preview> {
+  const { contents, manifests } = parseDocuments(sources, { clusterId: context.clusterId });
+  if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
+  await checkExists(context);
+  return previewSecrets(context, await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)), consent);
 }
 
 /** The input of `putRecord`. The document may omit `kind` and `id`. */

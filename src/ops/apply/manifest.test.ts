@@ -197,7 +197,7 @@ for (const kind of allKinds) {
     const document: Record<string, unknown> = { kind: documentKind(kind), ...(example(kind) as unknown as Record<string, unknown>) };
     if (kind === 'event') document['kind'] = 'Event';
     if (!isOperatorKind(kind)) {
-      assert.match(refused(stringify(document))[1] ?? '', /is written by (the|controllers)|is not a kind|--force/);
+      assert.match(refused(stringify(document))[1] ?? '', /is written by (the|controllers)|is not a kind|--force|secret encrypt/);
       return;
     }
     assert.equal(read(stringify(document)).length, 1);

@@ -6,12 +6,13 @@ import { idProblems, idsOf } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { idFields, keyOf } from '#model/keys.ts';
 import { type AnyRecord, type Kind, kinds } from '#model/kinds.ts';
-import type { SecretVersionId } from '#model/secrets.ts';
+import { type SecretContent, secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { completed } from './field-ownership.ts';
 import { describeForeign } from './foreign-manifest.ts';
 import { findKind, isJobName, isOperatorKind, kindOf, nameOf, writerOf } from '#ops/records/kinds.ts';
+import { parseSecretDocument } from '#ops/secrets/document.ts';
 import { scheduleProblems } from './schedule-check.ts';
 import { isObject } from '#model/json.ts';
 
@@ -50,8 +51,18 @@ export interface ReadOptions {
   anyKind?: boolean;
 }
 
-/** Parses all documents. Throws one `invalid_record` error that lists the problems of all documents. */
+/** A document of the kind Secret, which is no record: a controller decrypts it. */
+interface SecretManifest extends Pick<Manifest, 'key' | 'name' | 'where'> {
+  content: SecretContent;
+}
+
+/** The records among the documents. Throws as `parseDocuments`. */
 export function parseManifests(sources: readonly Source[], options: ReadOptions): Manifest[] {
+  return parseDocuments(sources, options).manifests;
+}
+
+/** Parses all documents; there are no secrets with `expected`. Throws one `invalid_record` error that lists the problems of all. */
+export function parseDocuments(sources: readonly Source[], options: ReadOptions): { manifests: Manifest[]; contents: SecretContent[] } {
   if (
     !Array.isArray(sources) ||
     !sources.every((one) => isObject(one) && typeof one['file'] === 'string' && typeof one['text'] === 'string')
@@ -59,7 +70,7 @@ export function parseManifests(sources: readonly Source[], options: ReadOptions)
     throw new PhotonError('invalid_argument', 'the documents are invalid', { expected: 'texts with names: {file, text}' });
   const problems: string[] = [];
   const manifests = sources.flatMap((source) => parseSource(source, options, problems));
-  const seen = new Map<string, Manifest>();
+  const seen = new Map<string, Manifest | SecretManifest>();
   for (const manifest of manifests) {
     const first = seen.get(manifest.key);
     if (first) problems.push(`${manifest.where}: ${manifest.name} is already defined at ${first.where}`);
@@ -75,7 +86,10 @@ export function parseManifests(sources: readonly Source[], options: ReadOptions)
       expected: 'documents such as {kind: Service, …}',
     });
   }
-  return manifests;
+  return {
+    manifests: manifests.filter((one) => 'record' in one),
+    contents: manifests.flatMap((one) => ('content' in one ? one.content : [])),
+  };
 }
 
 /** One document, or one entry if the document is a list. */
@@ -85,7 +99,7 @@ interface Piece {
   lineOf: (path: readonly (string | number)[]) => number;
 }
 
-function parseSource(source: Source, options: ReadOptions, problems: string[]): Manifest[] {
+function parseSource(source: Source, options: ReadOptions, problems: string[]): (Manifest | SecretManifest)[] {
   const lines = new LineCounter();
   const documents = parseAllDocuments(source.text, { lineCounter: lines, prettyErrors: false, version: '1.2' }) as Document.Parsed[];
   const many = documents.length > 1;
@@ -128,7 +142,7 @@ function toValue(document: Document.Parsed): unknown {
   }
 }
 
-function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: string[]): Manifest | undefined {
+function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: string[]): Manifest | SecretManifest | undefined {
   const refuse = (path: readonly (string | number)[], name: string, message: string): undefined => {
     const parts = [piece.label, name].filter(Boolean).join(', ');
     problems.push(`${file}:${piece.lineOf(path)}: ${parts ? `${parts}: ` : ''}${message}`);
@@ -141,6 +155,12 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
     return refuse([], '', `$ must be an object such as {kind: Service, …}; found ${JSON.stringify(value)?.slice(0, 80)}`);
   }
   const fields = value;
+  const where = `${file}:${piece.lineOf([])}`;
+  if (!options.expected && typeof fields['kind'] === 'string' && findKind(fields['kind']) === 'secret') {
+    const content = parseSecretDocument(fields);
+    if (typeof content === 'string') return refuse([], 'Secret', content);
+    return { content, key: keyOf(options.clusterId, 'secret', content.scope, content.name), name: secretTitle(content), where };
+  }
   const kind = kindIn(fields, options, (message) => refuse(['kind'], '', message));
   if (!kind) return undefined;
   const { mod_revision: readAt, ...named } = fields;
@@ -173,15 +193,7 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
   for (const problem of disagreements) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (disagreements.length > 0) return undefined;
   const key = keyOf(options.clusterId, kind, ...ids);
-  return {
-    kind,
-    ids,
-    key,
-    name,
-    record: given,
-    where: `${file}:${piece.lineOf([])}`,
-    ...(readAt !== undefined && { readAt: Number(readAt) }),
-  };
+  return { kind, ids, key, name, record: given, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
 }
 
 /** The kind from the document or the command line. */

@@ -3,12 +3,14 @@
 import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type SecretContent, type SecretId, secretKey, secretName, type SecretVersionId } from '#model/secrets.ts';
-import { type Change, subjectOf } from '#ops/apply/change.ts';
+import { type Change, type PlannedChange, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
+import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
 import type { OpContext } from '#ops/context.ts';
 import { confirmedGrants } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
+import { differences } from '#ops/records/differences.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
@@ -61,6 +63,16 @@ async function currentVersion(context: OpContext, { name, scope }: SecretId): Pr
 /** A secret as the results of operations name it. */
 export function recordOfSecret({ clusterId }: OpContext, id: SecretId): Pick<Written, 'kind' | 'id' | 'key'> {
   return { kind: 'secret', id: secretName(id), key: keyOf(clusterId, 'secret', id.scope, id.name) };
+}
+
+/** As `previewChanges`, with the secrets first. */
+export async function previewSecrets(context: OpContext, { changes, values }: SecretsPlan, consent: Consent): Promise<Preview> {
+  const preview = await previewChanges(context, changes.filter(isDue), consent);
+  const secrets = values.map(({ current, version, ...id }): PlannedChange => {
+    const action = current === undefined ? 'create' : current === version ? 'unchanged' : 'update';
+    return { ...recordOfSecret(context, id), action, differences: differences(current ? { version: current } : {}, { version }) };
+  });
+  return { ...preview, changes: [...secrets, ...preview.changes] };
 }
 
 /** Returns the secrets, then as `writeChanges`. Throws as `confirmedGrants` and `Secrets.put`. */

@@ -12,6 +12,8 @@ export interface Secrets {
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Throws `not_found`, and `conflict` if the secret is in use. */
   delete(id: SecretId): Promise<void>;
+  /** The recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
+  publicKey(): Promise<string>;
   close(): Promise<void>;
 }
 

@@ -122,3 +122,8 @@ export async function deleteSecret(context: SecretsContext, input: SecretName): 
   await withSecrets(context, (secrets) => secrets.delete(id));
   return [{ ...recordOfSecret(context, id), action: 'deleted' }];
 }
+
+/** The key to which the values of manifests are encrypted. */
+export async function readPublicKey(context: SecretsContext): Promise<{ public_key: string }> {
+  return { public_key: await withSecrets(context, (secrets) => secrets.publicKey()) };
+}

@@ -2,6 +2,7 @@
 import type { OpContext } from '#ops/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
+import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { Vault } from '#store/secrets/vault.ts';
 
 const key = masterKeyOf();
@@ -16,10 +17,11 @@ export function memorySecrets(context: OpContext): SecretsContext['openSecrets']
   const vault = vaultOf(context);
   return () =>
     Promise.resolve({
-      versionsOf: (contents) => vault.versionsOf(contents),
-      put: (content, isNew) => vault.put(content, context.operator, isNew),
+      versionsOf: async (contents) => vault.versionsOf(await Promise.all(contents.map((content) => decryptContent(vault, content)))),
+      put: async (content, isNew) => vault.put(await decryptContent(vault, content), context.operator, isNew),
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),
+      publicKey: () => publicKeyOf(vault),
       close: () => Promise.resolve(),
     });
 }

@@ -10,6 +10,7 @@ export const tour: Tour = async (ops, context) => {
   const [listed] = await ops.listSecrets(context, {});
   assert.deepEqual(await ops.showSecret(context, secret), { version: listed?.version, value: 'AP8=' });
   assert.equal((await ops.secretHistory(context, secret)).length, 1);
+  assert.match((await ops.readPublicKey(context)).public_key, /^age1/);
   await ops.deleteSecret(context, secret);
   assert.deepEqual(await ops.listSecrets(context, {}), []);
 };

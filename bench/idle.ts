@@ -1,7 +1,5 @@
 // The cost of an idle cluster: 100 agents (the real program on simulated machines) and a controller, each with its own connection to a real
 // etcd. A watch counts the writes; only heartbeats are allowed.
-import { createAgent } from '#agent/agent.ts';
-import type { AgentConfig } from '#agent/config.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { createController } from '#controller/controller.ts';
@@ -15,85 +13,15 @@ import type { Node, Service, ServiceStatus } from '#model/generated.ts';
 import { clusterPrefix, keyOf } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { openEtcd } from '#store/etcd/client.ts';
+import { clusterId } from './controller-api.ts';
 import type { Figure } from './report.ts';
+import { image, type Running, startAgent } from './simulated-agent.ts';
 
-const clusterId = 'idle';
 const nodes = 100;
 const replicas = 200;
 const heartbeatS = 30;
 const instanceHeartbeatS = 300;
 const measuredS = 90;
-const image = 'example/app:1';
-
-interface Running {
-  stop(): Promise<void>;
-}
-
-function configOf(nodeId: string, endpoints: string[]): AgentConfig {
-  return {
-    data_dir: `/data/${nodeId}`,
-    cluster: { cluster_id: clusterId, endpoints },
-    node: { node_id: nodeId },
-    docker: { enabled: true, network_pool: '10.210.0.0/16', network_prefix: 26, debug_image: 'busybox' },
-    process: { enabled: true, uid_range: { from: 66_000, to: 79_999 } },
-    policy: {},
-    agent_api: { enabled: false, listen: '127.0.0.1:0' },
-    logs: { keep_h: 0, keep_mb: 0 },
-    images: { remove: true, keep_h: 168, keep_at_least_h: 1, disk_percent: 80 },
-    mesh: {
-      enabled: true,
-      command: ['mesh'],
-      user: 'root',
-      isolation: 'node',
-      default_mode: 'auto',
-      health_listen: '127.0.0.1:0',
-      access_log: 'errors',
-      workers: 1,
-      packet_filter: true,
-      hosts_file: false,
-    },
-    caddy: { mode: 'off', command: ['caddy'], user: 'caddy', admin: '', listen: [':80'] },
-    health: { listen: '127.0.0.1:0' },
-    log: { level: 'error', format: 'json' },
-  };
-}
-
-async function startOne(at: number, endpoints: string[], authority: SimulatedAuthority): Promise<Running> {
-  const config = configOf(`node-${at}`, endpoints);
-  const host = new SimulatedHost({ clock: systemClock, random: systemRandom });
-  host.docker.images.add(image);
-  const { caddy: _caddy, ...ports } = host.ports({ clusterId, nodeId: config.node.node_id, dataDir: config.data_dir });
-  const store = openEtcd({ endpoints });
-  const agent = createAgent(
-    {
-      ...ports,
-      store,
-      clock: systemClock,
-      random: systemRandom,
-      log: silentLog,
-      facts: {
-        machineId: systemRandom.hex(16),
-        bootId: host.bootId,
-        hostname: config.node.node_id,
-        cpuMillicores: 8000,
-        memoryBytes: 2 ** 34,
-      },
-      uid: 0,
-      version: 'bench',
-      policy: { rules: () => config.policy, admitImage: () => Promise.resolve() },
-      signer: authority.signer(host, ports.life, config.node.node_id),
-      environment: {},
-    },
-    config,
-  );
-  await agent.start();
-  return {
-    stop: async () => {
-      await agent.stop(1_000);
-      await store.close();
-    },
-  };
-}
 
 async function writeRecords(store: Store): Promise<void> {
   const put = (key: string, record: AnyRecord) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
@@ -140,7 +68,7 @@ async function watchWrites(store: Store): Promise<{ writes: Writes; cancel(): vo
 export async function idle(): Promise<Figure[]> {
   const etcd = await startEtcd();
   const store = openEtcd({ endpoints: etcd.endpoints });
-  const running: Running[] = [];
+  const running: Pick<Running, 'stop'>[] = [];
   try {
     await writeRecords(store);
     const ports = {
@@ -154,7 +82,7 @@ export async function idle(): Promise<Figure[]> {
     const controller = await createController(ports, { clusterId, name: 'bench' });
     running.push({ stop: () => controller.close().then(() => ports.store.close()) });
     const authority = new SimulatedAuthority(clusterId, systemClock.now());
-    for (let at = 0; at < nodes; at++) running.push(await startOne(at, etcd.endpoints, authority));
+    for (let at = 0; at < nodes; at++) running.push(await startAgent(at, etcd.endpoints, authority));
     await waitFor(`${replicas} ready`, async () => (await readyCount(store)) === replicas, 180_000);
     // The last status updates and heartbeats of the start do not count as idle.
     await systemClock.sleep(20_000);

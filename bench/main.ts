@@ -14,12 +14,14 @@ import { remoteCalls } from './calls/remote.ts';
 import { type Figure, report } from './report.ts';
 import { revocation } from './certificates/revocation.ts';
 import { rolling } from './rolling.ts';
+import { secrets } from './secrets.ts';
 import { simulation } from './simulation.ts';
 
 const isTraced = process.argv.includes('--trace');
 
 const sections: Record<string, () => Promise<Figure[]>> = {
   identity,
+  secrets,
   planning,
   parsing,
   chainfire,

@@ -69,8 +69,10 @@ export class SecretsApi {
     if (!parsed?.ok || parsed.kind !== 'assignment')
       throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
     const used = secretsOf(parsed.entry.record).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
-    const secrets = used.map(async (id) => ({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') }));
-    return { secrets: await Promise.all(secrets) };
+    const secrets: InstanceSecretsAnswer['secrets'] = [];
+    // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
+    for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
+    return { secrets };
   }
 
   close(): void {

@@ -18,6 +18,8 @@ export const demoImages = ['localhost/demo-app:1', 'localhost/demo-app:2'] as co
 export const benchImage = 'localhost/bench-app:1';
 /** Has this machine's etcd and busybox. */
 export const etcdImage = 'localhost/etcd:1';
+/** Has this machine's nginx and busybox. */
+export const nginxImage = 'localhost/nginx:1';
 /** Has the user `app`, busybox, Node.js, tini, OpenSSH, a setuid `id`, and Caddy with the file capability of its own image. */
 export const programsImage = 'localhost/programs:1';
 
@@ -44,16 +46,19 @@ export async function ensureBenchImage(engine: { socketPath: string }): Promise<
   if (image && (await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);
 }
 
-export async function ensureEtcdImage(engine: { socketPath: string }): Promise<void> {
+export const ensureEtcdImage = (engine: { socketPath: string }): Promise<void> => ensureServerImage(engine, etcdImage, 'etcd');
+export const ensureNginxImage = (engine: { socketPath: string }): Promise<void> => ensureServerImage(engine, nginxImage, 'nginx');
+
+async function ensureServerImage(engine: { socketPath: string }, name: string, program: string): Promise<void> {
   const docker = new Docker({ socketPath: engine.socketPath, version: 'v1.41' });
-  const { stdout: version } = await run('etcd', ['--version']);
+  const path = (await run('/bin/sh', ['-c', `command -v ${program}`])).stdout.trim();
   const image: Image = {
-    name: etcdImage,
-    digest: createHash('sha256').update(version).digest('hex'),
-    dockerfile: 'FROM scratch\nCOPY root /\nENTRYPOINT ["/etcd"]\n',
+    name,
+    digest: createHash('sha256').update(readFileSync(path)).digest('hex'),
+    dockerfile: `FROM scratch\nCOPY root /\nENTRYPOINT ["/${program}"]\n`,
     context: async (dir) => {
       await busyboxRoot(dir);
-      await copyProgram((await run('/bin/sh', ['-c', 'command -v etcd'])).stdout.trim(), join(dir, 'root'), 'etcd');
+      await copyProgram(path, join(dir, 'root'), program);
     },
   };
   if ((await builtDigest(docker, image.name)) !== image.digest) await build(docker, image);

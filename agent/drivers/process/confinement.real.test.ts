@@ -141,3 +141,19 @@ test('a process does not start if its volume was swapped for a link after the ag
   await assert.rejects(starter.start(spec, {}, [{ ...swapped, real: '/missing' }]), /could not confine process app: mount: .*missing/);
   assert.deepEqual([await starter.list(), (await starter.output('app')).text], [[], '']);
 });
+
+test('a confined process sees its secrets read-only, and gets a signal that its children do not get', async (t) => {
+  const { directory, engine, printed, start } = await setUp(t);
+  const [source, variables] = [directory('secrets'), join(directory('state'), 'variables.json')];
+  writeFileSync(join(source, 'token'), 'one\n');
+  writeFileSync(variables, JSON.stringify({ PASSWORD: 'two\nlines' }));
+  const look = 'cat $PHOTONCLOUD_SECRETS/token; touch /run/secrets/new 2>/dev/null || echo read-only';
+  const script = `trap 'kill $!; wait $!; echo child ended with $?' HUP; sleep 600 & ${look}; wait; sleep 600`;
+  for (const once of [false, true]) {
+    const id = await start(`app-${once}`, script, { once, secrets: { variables, mounts: [{ source, target: '/run/secrets' }] } });
+    assert.equal(await printed(id, 'read-only'), 'one\nread-only\n');
+    assert.equal((await engine.check?.(`app-${once}`, ['sh', '-c', 'echo "$PASSWORD"; exit 1'], patienceMs))?.output, 'two\nlines\n');
+    await engine.signal(id, 'SIGHUP');
+    await printed(id, 'child ended with 143');
+  }
+});

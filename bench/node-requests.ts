@@ -1,14 +1,13 @@
-// Requests certificates for many nodes, spread over a given time, in a separate thread. Answers with the number of certificates received.
+// Sends the requests of many nodes, spread over a given time, in a separate thread. Answers with the number of successful ones.
 import { Agent, request } from 'node:https';
 import { parentPort, workerData } from 'node:worker_threads';
-import { paths } from '#api/protocol.ts';
-import type { RequesterData } from './identity.ts';
+import type { RequesterData } from './controller-api.ts';
 
-const { ca, nodes, port, services } = workerData as RequesterData;
+const { ca, nodes, path, port } = workerData as RequesterData;
 
-function requestCertificate(agent: Agent, body: string): Promise<boolean> {
+function send(agent: Agent, body: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const sent = request({ agent, host: '127.0.0.1', port, method: 'POST', path: paths.certificates }, (answer) => {
+    const sent = request({ agent, host: '127.0.0.1', port, method: 'POST', path }, (answer) => {
       let text = '';
       answer.setEncoding('utf8').on('data', (part: string) => (text += part));
       answer.once('end', () => {
@@ -21,10 +20,10 @@ function requestCertificate(agent: Agent, body: string): Promise<boolean> {
   });
 }
 
-async function requestAll({ cert, csr, key }: RequesterData['nodes'][number], afterMs: number): Promise<boolean[]> {
+async function requestAll({ bodies, cert, key }: RequesterData['nodes'][number], afterMs: number): Promise<boolean[]> {
   await new Promise((resolve) => setTimeout(resolve, afterMs));
   const agent = new Agent({ ca, cert, key, keepAlive: false, maxSockets: 1 });
-  return Promise.all(services.map((service) => requestCertificate(agent, JSON.stringify({ service, csr_pem: csr }))));
+  return Promise.all(bodies.map((body) => send(agent, JSON.stringify(body))));
 }
 
 parentPort?.once('message', (withinMs: number) => {

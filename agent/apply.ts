@@ -1,7 +1,7 @@
 // The handlers of all actions, one per kind.
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
-import type { CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
+import type { AskLogin, CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
 import { drainOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { DriverName } from '#model/generated.ts';
@@ -90,10 +90,12 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
-    ensure_image: async ({ driver, image }, signal) => {
-      const { digest, pulled } = await provided(engine(driver).images, 'images').ensure(image, signal);
+    ensure_image: async ({ driver, image, instance, service }, signal) => {
+      const askLogin: AskLogin = async (registry) => interfaces.askLogin?.({ service, instance_id: instance, registry }) ?? {};
+      const store = provided(engine(driver).images, 'images');
+      const { digest, pulled } = await store.ensure(image, signal, askLogin);
       if (pulled !== undefined) await cleaner.notePulled(image, pulled);
-      await interfaces.policy.admitImage(digest);
+      await interfaces.policy.admitImage(digest, askLogin);
       images.set(image, digest);
     },
     fetch_secrets: async ({ instance, secrets, service }) => {

@@ -1,7 +1,9 @@
 // Everything that an agent uses outside itself, real or simulated.
+import type { LoginRequest } from '#api/protocol.ts';
 import type {
   CaddyAdmin,
   Clock,
+  ClusterLogin,
   Files,
   Log,
   MemoryFiles,
@@ -78,6 +80,8 @@ export interface AgentInterfaces {
   prober: Prober;
   /** Absent if no controller is configured. */
   signer?: Signer;
+  /** The same. Never rejects. */
+  askLogin?: (request: LoginRequest) => Promise<ClusterLogin>;
   /** Absent if caddy.mode is off. */
   caddy?: CaddyAdmin;
   /** Absent if caddy.mode is off. */

@@ -16,7 +16,7 @@ import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes } from '#model/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import { createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
+import { askLogin, createSigner, reportPush, reportVolume } from '#api/signer-client.ts';
 import { known } from '#ops/doctor/known.ts';
 import { createAgent } from './agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from './caddy/caddy.ts';
@@ -121,6 +121,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),
+    ...(asking && { askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
     ...(caddy.mode !== 'off' && { caddy: createCaddyAdmin(caddyAdminAddress(config, paths)), findCaddyUid: () => findCaddyUid(config) }),
     ...(caddy.mode !== 'off' && { hosts: hostChecks }),

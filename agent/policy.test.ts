@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { PhotonError } from '#model/errors.ts';
+import type { ClusterLogin } from '#platform/ports.ts';
 import type { Run } from '#model/generated.ts';
 import { type AgentConfig, parseAgentConfig } from './config.ts';
 import { openPolicy } from './policy.ts';
@@ -56,13 +57,16 @@ test('with signed_by, an image needs a signature of one of these keys', async ()
   const critical = { image: { 'docker-manifest-digest': signed }, type: 'cosign container image signature' };
   const payload = JSON.stringify({ critical });
   const signature = sign('sha256', Buffer.from(payload), privateKey).toString('base64');
+  const logins: unknown[] = [];
   const registry = {
-    async *signaturesOf() {
+    async *signaturesOf(_image: string, ofCluster?: ClusterLogin) {
+      logins.push(ofCluster?.login?.username);
       yield await Promise.resolve({ form: 'payload', payload, signature } as const);
     },
   };
   const { admitImage } = await openPolicy(configured(`signed_by = ["${file}"]`), registry);
-  await admitImage(`registry.example/app@${signed}`);
+  await admitImage(`registry.example/app@${signed}`, (host) => Promise.resolve({ login: { username: host, password: 'x' } }));
+  assert.deepEqual(logins, ['registry.example']);
   await assert.rejects(
     admitImage(`registry.example/app@${unsigned}`),
     refuses('signed_by', `registry.example/app@${unsigned}`, 'other_image'),

@@ -7,13 +7,15 @@ import type { NodePolicy } from '#model/generated.ts';
 import type { MissingSignature } from '#model/reasons/instance.ts';
 import { checkSignatures } from '#registry/cosign.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+import type { AskLogin } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { AgentConfig } from './config.ts';
 
 export interface LocalPolicy {
   readonly rules: () => NodePolicy;
   /** Throws `policy_refused` if an image lacks a signature. `digest`: `NAME@sha256:…`, or the id of an image that no registry has. */
-  readonly admitImage: (digest: string) => Promise<void>;
+  readonly admitImage: (digest: string, askLogin?: AskLogin) => Promise<void>;
 }
 
 export async function openPolicy(
@@ -23,10 +25,13 @@ export async function openPolicy(
   const keys = policy.signed_by && (await Promise.all(policy.signed_by.map(readPublicKey)));
   return {
     rules: () => policy,
-    admitImage: async (digest) => {
+    admitImage: async (digest, askLogin) => {
       if (!keys) return;
       const [, own] = digest.split('@');
-      const found = own === undefined ? 'no_registry' : await checkSignatures(keys, own, registry.signaturesOf(digest));
+      const found =
+        own === undefined
+          ? 'no_registry'
+          : await checkSignatures(keys, own, registry.signaturesOf(digest, await askLogin?.(registryHostOf(digest))));
       if (found !== 'signed') throw refused({ rule: 'signed_by', value: digest, found });
     },
   };

@@ -6,6 +6,7 @@ import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
 import type { Clock, Files, Log, Random, Registries, Store } from '#platform/ports.ts';
+import type { Vault } from '#store/secrets/vault.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/defaults.ts';
 import { parseEntry } from '#model/entry.ts';
@@ -48,6 +49,8 @@ export interface ControllerPorts {
   files: Files;
   /** Without them, every node chooses the image for a tag itself. */
   registries?: Registries;
+  /** Has the logins for registries. */
+  vault?: Pick<Vault, 'value'> | undefined;
   /** Without it, no address that needs a connection is verified. */
   network?: NodeNetwork;
   /** Records revoked certificates and moved nodes. */
@@ -172,7 +175,7 @@ class ClusterController implements Controller {
       onPass: ({ failed }) => failed || ports.watchdog?.(),
     });
     this.#images =
-      ports.registries && new ImageDigests({ clock, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
+      ports.registries && new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {

@@ -6,6 +6,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Assignment, ServiceRevision } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
+import type { ImageQuestion } from '#plan/cluster/state/snapshot.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/random.ts';
@@ -31,23 +32,44 @@ test('a silent registry is asked again after a minute; until then, others and ne
   };
   const digests = new ImageDigests({ clock, registries: { digestOf }, onAnswer: () => undefined });
   const images = new Map([
-    ['a', 'slow.example/app:1'],
-    ['b', 'app:1'],
+    ['a', { image: 'slow.example/app:1' }],
+    ['b', { image: 'app:1' }],
   ]);
   digests.ask(images);
   await turn();
   assert.deepEqual([...digests.answers], [['b', { digest: 'app@d' }]]);
   await clock.advance(5000);
-  digests.ask(images.set('c', 'slow.example/app:2'));
+  digests.ask(images.set('c', { image: 'slow.example/app:2' }));
   await turn();
   assert.deepEqual(digests.answers.get('a'), { problem: silence.message });
   assert.deepEqual(digests.answers.get('c'), { problem: silence.message });
   assert.deepEqual(asked, ['slow.example/app:1', 'app:1']);
   await clock.advance(60_000);
-  digests.ask(new Map([['d', 'slow.example/app:1']]));
+  digests.ask(new Map([['d', { image: 'slow.example/app:1' }]]));
   assert.deepEqual([...digests.answers], [], 'only the listed images have answers');
   await turn();
   assert.equal(asked.length, 3);
+});
+
+test('a refusal is asked again after a minute, and stays while the registry is down or the login is unreadable', async () => {
+  const clock = new SimulatedClock();
+  const refusal = new PhotonError('image_missing', 'it requires a login', { facts: { registry: 'docker.io' }, next: 'Log in' });
+  const results = [refusal, new PhotonError('image_missing', 'it is down'), 'app@d'];
+  const digestOf = (): Promise<string> => {
+    const next = results.shift();
+    return typeof next === 'string' ? Promise.resolve(next) : Promise.reject(next);
+  };
+  const digests = new ImageDigests({ clock, registries: { digestOf }, onAnswer: () => undefined });
+  const answerAfter = async (ms: number, question: ImageQuestion = { image: 'app:1' }) => {
+    await clock.advance(ms);
+    digests.ask(new Map([[question.image, question]]));
+    await turn();
+    return digests.answers.get(question.image);
+  };
+  for (const ms of [0, 59_000, 1000]) assert.deepEqual(await answerAfter(ms), { refusal: refusal.message, advice: 'Log in' });
+  assert.deepEqual(await answerAfter(60_000), { digest: 'app@d' });
+  const secret = { scope: '_', name: 'registry:docker.io', version: '0'.repeat(16) };
+  assert.match(JSON.stringify(await answerAfter(0, { image: 'app:2', secret })), /"refusal":"could not read the login for docker.io/);
 });
 
 test('a service starts with the digest of its tag within a second; if the registry is silent, with the tag after its limit', async () => {

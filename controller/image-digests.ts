@@ -1,27 +1,33 @@
 // Asks registries for the digests of new revisions' images, while the controller plans.
 // Guarantees: each question is answered, also if its registry is not; a silent registry delays others by a few seconds, and only once a
-// minute. An answer belongs to one revision: another one asks again, because the tag may have moved.
+// minute. An answer belongs to one revision: another one asks again, because the tag may have moved. A refusal is asked again
+// after a minute, and stays until the registry accepts the login.
 import PQueue from 'p-queue';
 import { asPhotonError } from '#model/errors.ts';
-import type { ImageAnswer } from '#plan/cluster/state/snapshot.ts';
+import type { ImageAnswer, ImageQuestion } from '#plan/cluster/state/snapshot.ts';
 import { registryHostOf } from '#plan/shared/image.ts';
-import type { Clock, Registries } from '#platform/ports.ts';
+import type { Clock, ClusterLogin, Registries } from '#platform/ports.ts';
+import { openLogin } from '#store/secrets/logins.ts';
+import type { Vault } from '#store/secrets/vault.ts';
 
 interface Options {
   clock: Clock;
   registries: Registries;
+  vault?: Pick<Vault, 'value'> | undefined;
   onAnswer: () => void;
 }
 
 const mostAtOnce = 16;
 /** After a timeout, a registry is not asked for this long. */
 const silenceMs = 60_000;
+/** The image may be pushed later, or the login may get more rights. */
+const refusalMs = 60_000;
 
 export class ImageDigests {
   /** By the keys of `ask`. */
   readonly answers = new Map<string, ImageAnswer>();
   readonly #options: Options;
-  readonly #questions = new Map<string, object>();
+  readonly #questions = new Map<string, { againAtMs?: number }>();
   readonly #queue = new PQueue({ concurrency: mostAtOnce });
   readonly #silent = new Map<string, { problem: string; untilMs: number }>();
 
@@ -30,38 +36,46 @@ export class ImageDigests {
   }
 
   /** Asks for new images, and forgets all that are not listed. */
-  ask(images: ReadonlyMap<string, string>): void {
+  ask(images: ReadonlyMap<string, ImageQuestion>): void {
     for (const key of this.#questions.keys()) {
       if (images.has(key)) continue;
       this.#questions.delete(key);
       this.answers.delete(key);
     }
-    for (const [key, image] of images) {
-      if (this.#questions.has(key)) continue;
-      const question = {};
+    const { clock } = this.#options;
+    for (const [key, asked] of images) {
+      const before = this.#questions.get(key);
+      if (before && (before.againAtMs ?? Number.POSITIVE_INFINITY) > clock.monotonic()) continue;
+      const question: { againAtMs?: number } = {};
       this.#questions.set(key, question);
       void this.#queue.add(async () => {
         if (this.#questions.get(key) !== question) return;
-        const answer = await this.#answerFor(image);
+        const answer = await this.#answerFor(asked, this.answers.get(key));
         if (this.#questions.get(key) !== question) return;
+        if ('refusal' in answer) question.againAtMs = clock.monotonic() + refusalMs;
         this.answers.set(key, answer);
         this.#options.onAnswer();
       });
     }
   }
 
-  async #answerFor(image: string): Promise<ImageAnswer> {
-    const { clock, registries } = this.#options;
+  /** `refused`: the previous answer. A fault of the registry must not release the revision. */
+  async #answerFor({ image, ...chosen }: ImageQuestion, refused: ImageAnswer | undefined): Promise<ImageAnswer> {
+    const { clock, registries, vault } = this.#options;
     const host = registryHostOf(image);
     for (const [other, { untilMs }] of this.#silent) if (untilMs <= clock.monotonic()) this.#silent.delete(other);
     const silent = this.#silent.get(host);
-    if (silent) return { problem: silent.problem };
+    if (silent) return refused ?? { problem: silent.problem };
+    let login: ClusterLogin | undefined;
     try {
-      return { digest: await registries.digestOf(image) };
+      login = await openLogin(vault, chosen);
+      return { digest: await registries.digestOf(image, login) };
     } catch (thrown) {
-      const { code, message: problem } = asPhotonError(thrown);
+      const { code, facts, message: problem, next: advice } = asPhotonError(thrown);
+      if (!login) return { refusal: `could not read the login for ${host}: ${problem}`, advice };
+      if (facts.registry !== undefined) return { refusal: problem, advice };
       if (code === 'timeout') this.#silent.set(host, { problem, untilMs: clock.monotonic() + silenceMs });
-      return { problem };
+      return refused && code !== 'not_found' ? refused : { problem };
     }
   }
 }

@@ -73,7 +73,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   };
   const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users };
   const controller = await createController(
-    { ...ports, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
+    { ...ports, vault: api?.vault, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
     {
       clusterId: cluster.cluster_id,
       name: `${hostname()}:${process.pid}`,

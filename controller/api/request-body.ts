@@ -10,6 +10,7 @@ import {
   type DebugReport,
   type InstanceSecretsRequest,
   type JoinRequest,
+  type LoginRequest,
   mostImages,
   type PublicKeyRequest,
   type PushReport,
@@ -111,6 +112,12 @@ export function readPushReport(body: Buffer): PushReport {
 
 export function readInstanceSecretsRequest(body: Buffer): InstanceSecretsRequest {
   return check(parse(body), { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
+}
+
+const loginFields: Record<keyof LoginRequest, Check> = { service: name, instance_id: name, registry: text(longestImage) };
+
+export function readLoginRequest(body: Buffer): LoginRequest {
+  return check(parse(body), loginFields, Object.keys(loginFields)) as unknown as LoginRequest;
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {

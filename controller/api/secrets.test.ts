@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import { callApi } from '#api/client.ts';
 import { registerClient } from '#api/clients/register.ts';
@@ -20,6 +23,7 @@ import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { systemRandom } from '#platform/random.ts';
+import { loginId } from '#plan/secrets/logins.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
@@ -66,7 +70,7 @@ async function as<R>(role: PersonRole, use: (secrets: Secrets) => Promise<R>): P
   }
 }
 
-function fetchAs(nodeId: string, body: object) {
+function fetchAs(nodeId: string, body: object, path: string = paths.instanceSecrets) {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem } = issueLeaf(authorities.issuing, {
     identity: { clusterId, kind: 'node', name: nodeId },
@@ -76,7 +80,7 @@ function fetchAs(nodeId: string, body: object) {
   const own = { certPem: certPem + authorities.issuing.certPem, keyPem };
   return callApi(`https://127.0.0.1:${api.address.port}`, {
     method: 'POST',
-    path: paths.instanceSecrets,
+    path,
     roots: authorities.root.certPem,
     own,
     body,
@@ -116,4 +120,55 @@ test('a node gets the version that its assignment names, and only while it has t
   assert.deepEqual([status, fields['message']], [503, `secret/token: has no version ${version}`]);
   await store.transact([], [{ type: 'delete', key }]);
   assert.equal((await fetchAs('node-1', asked)).status, 403);
+});
+
+const loginOf = (registry: string, stack: string | undefined, password = 'open sesame') => ({
+  ...loginId(registry, stack),
+  value: Buffer.from(JSON.stringify({ username: 'ops', password })),
+});
+
+test('no person reads or compares a login; a deployer changes only that of a stack, and causes no request to loopback', async (context) => {
+  let requests = 0;
+  const server = createServer((_, response) => response.end(String(++requests)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => server.close());
+  const registry = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const [ofStack, ofAll] = [loginOf(registry, 'shop'), loginOf(registry, undefined)];
+  await as('deployer', async (secrets) => {
+    assert.match((await secrets.put(ofStack)).unchecked ?? '', /only an operator/);
+    await assert.rejects(secrets.put(ofAll), /needs the role operator/);
+    await assert.rejects(secrets.delete(ofAll), /needs the role operator/);
+    await assert.rejects(secrets.put({ ...ofStack, value: Buffer.from('text') }), { code: 'invalid_argument' });
+  });
+  assert.equal(requests, 0);
+  await as('admin', async (secrets) => {
+    await secrets.put(ofAll);
+    await assert.rejects(secrets.read(ofStack), { code: 'api_denied' });
+    await assert.rejects(secrets.versionsOf([ofStack]), { code: 'api_denied' });
+  });
+  assert.equal(requests, 1);
+});
+
+test("a node gets a login only for the image of an instance that is assigned to it, and only that of the instance's stack", async () => {
+  // Without a port, no registry is asked.
+  const [registry, other] = ['localhost', 'other.localhost'];
+  await as('operator', async (secrets) => {
+    for (const one of [loginOf(registry, 'shop', 'of shop'), loginOf(registry, undefined, 'of all'), loginOf(other, undefined)])
+      await secrets.put(one);
+  });
+  const instance = { service: 'app', instance_id: 'app-0' };
+  const key = keyOf(clusterId, 'assignment', 'node-1', 'app', 'app-0');
+  const { image_digest: _digest, ...example } = (schemaOf('assignment').examples as Record<string, unknown>[])[0] ?? {};
+  const ask = (nodeId: string, host = registry) => fetchAs(nodeId, { ...instance, registry: host }, paths.login);
+  for (const node of ['node-1', 'node-2']) await put(keyOf(clusterId, 'node', node), {});
+  for (const [stack, expected] of [
+    ['shop', { stack: 'shop', login: { username: 'ops', password: 'of shop' } }],
+    ['blog', { login: { username: 'ops', password: 'of all' } }],
+  ] as const) {
+    await put(key, { ...example, ...instance, node_id: 'node-1', stack, run: { image: `${registry}/app:1` } });
+    assert.deepEqual((await ask('node-1')).fields, expected);
+  }
+  assert.deepEqual([(await ask('node-2')).status, (await ask('node-1', other)).status], [403, 403]);
+  await store.transact([], [{ type: 'delete', key }]);
+  assert.equal((await ask('node-1')).status, 403);
 });

@@ -1,6 +1,6 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
-// Guarantees: a node gets exactly the versions that one of its assignments names, as the store itself has it now. A person's reads,
-// changes and refused requests are audited.
+// Guarantees: a node gets exactly the versions that one of its assignments names, as the store itself has it now, and the login
+// for its image. A person's reads, changes and refused requests are audited.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ClientGate } from '#api/clients/gate.ts';
 import {
@@ -8,21 +8,27 @@ import {
   type InstanceSecretsRequest,
   paths,
   type PublicKeyRequest,
+  type LoginRequest,
   secretMessageBytes,
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
+import { abilitiesOf } from '#model/drivers.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ClientCertificate } from '#model/generated.ts';
+import type { Assignment, ClientCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { secretTitle } from '#model/secrets.ts';
 import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
-import type { Clock, Log, Store } from '#platform/ports.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
+import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
+import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Refusals } from './handshake-refusals.ts';
+import { checkLogin } from './registry-logins.ts';
 import type { RelayOptions } from './relay.ts';
 import { readBody, readKeyRequest, readSecretsRequest } from './request-body.ts';
 import { denied } from './sign.ts';
@@ -59,20 +65,41 @@ export class SecretsApi {
   }
 
   /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
-  async ofInstance(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
-    const { clusterId, store, vault } = this.#options;
+  async ofInstance(nodeId: string, request: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
+    const { vault } = this.#options;
+    const used = secretsOf(await this.#assignment(nodeId, request)).flatMap(({ version, ...id }) =>
+      version === undefined ? [] : [{ ...id, version }],
+    );
+    const secrets: InstanceSecretsAnswer['secrets'] = [];
+    // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
+    for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
+    return { secrets };
+  }
+
+  /** As `ofInstance`. */
+  async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
+    const { vault } = this.#options;
+    const { image_digest: digest, run = {}, stack } = await this.#assignment(nodeId, request);
+    const image = digest ?? run.image;
+    if (image === undefined || !abilitiesOf(run).hasImage || registryHostOf(image) !== registry)
+      throw denied(`the instance ${request.service}/${request.instance_id} has no image of this registry`);
+    const versions = new Map<string, string | undefined>();
+    for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
+    return openLogin(
+      vault,
+      chooseLogin(registry, stack, ({ scope }) => versions.get(scope)),
+    );
+  }
+
+  async #assignment(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<Assignment> {
+    const { clusterId, store } = this.#options;
     const [node, { kv }] = await Promise.all([
       store.get(keyOf(clusterId, 'node', nodeId)),
       store.get(keyOf(clusterId, 'assignment', nodeId, service, instance)),
     ]);
     const parsed = node.kv && kv && parseEntry(clusterId, kv);
-    if (!parsed?.ok || parsed.kind !== 'assignment')
-      throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
-    const used = secretsOf(parsed.entry.record).flatMap(({ version, ...id }) => (version === undefined ? [] : [{ ...id, version }]));
-    const secrets: InstanceSecretsAnswer['secrets'] = [];
-    // One after another: the answers to hundreds of reads would arrive together, and block the event loop.
-    for (const id of used) secrets.push({ name: id.name, version: id.version, value: (await vault.value(id)).toString('base64') });
-    return { secrets };
+    if (parsed?.ok && parsed.kind === 'assignment') return parsed.entry.record;
+    throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
   }
 
   close(): void {
@@ -84,7 +111,7 @@ export class SecretsApi {
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const refusal = secretRefusal(role, content);
+    const refusal = secretRefusal(role, content, action !== 'read' && action !== 'version');
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
       throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
@@ -93,8 +120,12 @@ export class SecretsApi {
       case 'version':
         return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
       case 'create':
-      case 'set':
-        return vault.put(await decryptContent(vault, content), user, action === 'create');
+      case 'set': {
+        const plain = await decryptContent(vault, content);
+        const login = loginIn(plain);
+        const unchecked = login && (await checkLogin(role, login.registry, plain.value));
+        return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
+      }
       case 'read': {
         const found = await vault.read({ scope, name }, version, user);
         return { version: found.version, value: found.value.toString('base64') };

@@ -15,7 +15,14 @@ import { asPhotonError, type ErrorCode, PhotonError } from '#model/errors.ts';
 import type { Controller } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
-import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } from '#api/protocol.ts';
+import {
+  type CertificateAnswer,
+  type ClusterFacts,
+  type ImagesAnswer,
+  type InstanceSecretsRequest,
+  type LoginRequest,
+  paths,
+} from '#api/protocol.ts';
 import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
@@ -34,6 +41,7 @@ import {
   readInstanceSecretsRequest,
   readJoinRequest,
   readKeyId,
+  readLoginRequest,
   readPushReport,
   readRefusals,
   readVolumeReport,
@@ -88,6 +96,8 @@ export interface ApiOptions {
 export interface Api {
   /** The actual address: for port 0 the kernel chose the port. */
   address: { host: string; port: number };
+  /** For the logins of registries. */
+  vault: Vault;
   /** Reports in this controller's record whether it trusts the store. */
   noteTrust(refusal: StoreRefusal | undefined): void;
   /** Reports the state of its backups there. */
@@ -108,7 +118,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const keyring = new Keyring({ ...options, known, isTrusted: () => !distrust });
   await keyring.open();
   const keys = new KeyApi({ ...options, known, isTrusted: () => !distrust, keyring, refusals });
-  const secrets = new SecretsApi({ ...options, know, refusals, keys, vault: new Vault({ ...options, keys: keyring }) });
+  const vault = new Vault({ ...options, keys: keyring });
+  const secrets = new SecretsApi({ ...options, know, refusals, keys, vault });
   const joining = new Joining({ ...options, known }, signing);
   const handler = new Handler({ ...options, known, refusals, signing, relay, secrets, keys, joining });
   const listener: Listener = await openListener({
@@ -144,6 +155,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const sweep = startSweeping(options);
   return {
     address: listener.address,
+    vault,
     noteTrust: (refusal) => {
       distrust = refusal && explainDistrust(refusal);
       presence.tell();
@@ -291,13 +303,23 @@ class Handler {
       this.#callerOf(request.socket as TLSSocket);
       return { status: 200, body: this.#facts() };
     }
-    const routes = [paths.certificates, paths.refusals, paths.debug, paths.images, paths.instanceSecrets, paths.pushes, paths.volumes];
+    const routes = [
+      paths.certificates,
+      paths.refusals,
+      paths.debug,
+      paths.images,
+      paths.instanceSecrets,
+      paths.login,
+      paths.pushes,
+      paths.volumes,
+    ];
     if (!routes.some((path) => route === `POST ${path}`)) return unknownRoute;
     const caller = await this.#slices.run(() => this.#callerOf(request.socket as TLSSocket, route === `POST ${paths.certificates}`));
     if (route === `POST ${paths.images}`) return this.#images(caller, await readBody(request, imagesBytes));
     const body = await readBody(request);
     if (route === `POST ${paths.debug}`) return this.#debugged(caller, body);
-    if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, body, log);
+    if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, readInstanceSecretsRequest(body), log);
+    if (route === `POST ${paths.login}`) return this.#secrets(caller, readLoginRequest(body), log);
     if (route === `POST ${paths.pushes}`) return this.#pushed(caller, body);
     if (route === `POST ${paths.volumes}`) return this.#volumeDeleted(caller, body);
     return route === `POST ${paths.certificates}` ? this.#certificate(caller, body, log) : this.#refused(caller, body);
@@ -350,12 +372,12 @@ class Handler {
   }
 
   /** The node learns the cause of a failure, as people read it in the reason of its instance. */
-  async #secrets({ nodeId, spiffeId: actor }: Caller, body: Buffer, log: Log): Promise<Answer> {
+  async #secrets({ nodeId, spiffeId: actor }: Caller, asked: InstanceSecretsRequest | LoginRequest, log: Log): Promise<Answer> {
     const { refusals, secrets } = this.#options;
-    const asked = readInstanceSecretsRequest(body);
+    const read = (): Promise<object> => ('registry' in asked ? secrets.loginOf(nodeId, asked) : secrets.ofInstance(nodeId, asked));
     if (this.#fetched.fail(nodeId) === 'limited') return limited;
     try {
-      return { status: 200, body: await queued(this.#certificates, () => secrets.ofInstance(nodeId, asked)) };
+      return { status: 200, body: await queued(this.#certificates, read) };
     } catch (thrown) {
       const error = asPhotonError(thrown);
       if (error.code === 'internal') throw error;

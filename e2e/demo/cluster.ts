@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
 import { labelledContainers } from '#e2e/harness/containers.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { pushPrivate, registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { processesNaming, waitFor } from '#e2e/harness/scratch.ts';
@@ -22,7 +23,7 @@ import {
   type Stage,
   untilInterrupted,
 } from './steps.ts';
-import { type Instance, instances, readyInstances } from '#e2e/scenarios/support.ts';
+import { type Instance, instances, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 
 const project = join(import.meta.dirname, '../..');
 const publicHost = 'api.demo.example';
@@ -55,6 +56,22 @@ async function showMachines(cluster: Cluster): Promise<void> {
     cluster.agents.every(({ nodeId }) => certificates.some(({ subject }) => subject === id(nodeId))),
     `each node has its own identity, such as ${id('node-1')}`,
   );
+}
+
+async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Promise<void> {
+  heading('Run a private image: one login for all nodes');
+  const registry = await startPasswordRegistry(cluster.scratch);
+  const digest = await pushPrivate(docker, `${registry}/team/app`);
+  const service = { kind: 'Service', ...serviceOf('private', { mesh_mode: 'none' }, { image: `${registry}/team/app:1` }) };
+  // A registry on loopback needs a grant.
+  const refused = await cluster.ctl(['apply', '-f', '-', '--allow-host-access', '--wait'], JSON.stringify(service));
+  say(refused.stdout + refused.stderr);
+  check(refused.stderr.includes(`registry login ${registry}`), 'without a login the service waits, and apply names the command');
+  say(await must(cluster, ['registry', 'login', registry, '--user', registryLogin.username], registryLogin.password));
+  await readyInstances(cluster, 'private', 1);
+  const status = await cluster.ctlJson<{ image_digest?: string }>(['get', 'service-status', 'private']);
+  check(status.image_digest === `${registry}/team/app@${digest}`, 'the service has started by itself, with the digest of its tag');
+  await must(cluster, ['delete', 'service', 'private', '--wait']);
 }
 
 async function loseNode(cluster: Cluster): Promise<void> {
@@ -98,7 +115,7 @@ async function removeService(cluster: Cluster): Promise<void> {
   check(out.stdout === '000', 'without a route, Caddy has closed its port');
 }
 
-async function show(cluster: Cluster): Promise<void> {
+async function show(cluster: Cluster, docker: DockerEngineHandle): Promise<void> {
   const stage: Stage = {
     cluster,
     driver: 'docker',
@@ -109,6 +126,7 @@ async function show(cluster: Cluster): Promise<void> {
   await deploy(stage);
   await allowCalls(stage);
   await showCall(stage);
+  await runPrivateImage(cluster, docker);
   await loseNode(cluster);
   await scaleAndUpdate(stage);
   if (process.stdout.isTTY) {
@@ -140,7 +158,7 @@ async function main(): Promise<number> {
       if (docker && net) etcd = await startMembers(docker, net, files);
     };
     cluster = await startCluster({ name: 'demo', nodes: 3, timings, docker, endpoints: securedEndpoints(net), startSecured });
-    await show(cluster);
+    await show(cluster, docker);
   } catch (error) {
     failed = error instanceof Error ? error : new Error(String(error));
     if (cluster) {

@@ -108,6 +108,8 @@ export interface Cluster {
   etcdctl(args: string[], input?: string): Promise<Output>;
   /** Arguments of `photoncloud-agent join`, with a new token. `flags`: of `node token create`. */
   joinArgs(...flags: string[]): Promise<string[]>;
+  /** Lets one more node join. */
+  addAgent(): Promise<void>;
   /** Kills the agent, the sidecar, Caddy and all apps of a node, like a power cut. */
   killNode(nodeId: string): Promise<void>;
   /** Changes timings of the cluster. A running agent keeps the duration of its lease. */
@@ -237,6 +239,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
         ...(input === undefined ? {} : { input }),
       }),
     joinArgs: (...flags) => joinArgsOf(ctl, controllers, flags),
+    addAgent: async () => addAgent(parts, agents, await joinArgsOf(ctl, controllers, [])),
     killNode: (nodeId) => killNode(parts, agents, nodeId),
     setTimings: (timings) => setTimings(ctl, timings),
     failNodes: (...nodeIds) => failNodes(stored, ctl, nodeIds),
@@ -363,6 +366,12 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
     },
   };
   return handle;
+}
+
+async function addAgent(parts: Parts, agents: AgentHandle[], joinArgs: readonly string[]): Promise<void> {
+  const agent = await agentOf(parts, agents.length, joinArgs);
+  agents.push(agent);
+  await hasJoined(agent);
 }
 
 /** The join arguments of a new token, with the addresses of all controllers. */

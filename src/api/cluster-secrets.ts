@@ -38,9 +38,9 @@ export class ClusterSecrets {
     return answers.map(({ version = '' }) => version);
   }
 
-  async put(content: SecretContent, isNew = false): Promise<{ version: string; changed: boolean }> {
-    const [{ changed = false, version = '' } = {}] = await this.#ask(requestOf(isNew ? 'create' : 'set', content));
-    return { version, changed };
+  async put(content: SecretContent, isNew = false): Promise<{ version: string; changed: boolean; unchecked?: string }> {
+    const [{ changed = false, unchecked, version = '' } = {}] = await this.#ask(requestOf(isNew ? 'create' : 'set', content));
+    return { version, changed, ...(unchecked !== undefined && { unchecked }) };
   }
 
   async read({ name, scope }: SecretId, asked?: string): Promise<{ version: string; value: Buffer }> {

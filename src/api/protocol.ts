@@ -10,6 +10,7 @@
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
+//   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
 //   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
@@ -27,6 +28,7 @@ export const paths = {
   volumes: '/v1/volumes',
   pushes: '/v1/pushes',
   instanceSecrets: '/v1/instance-secrets',
+  login: '/v1/registry-login',
   secrets: '/v1/secrets',
   masterKey: '/v1/master-key',
   keyOfPeer: '/v1/peer-key',
@@ -143,6 +145,11 @@ export interface InstanceSecretsAnswer {
   secrets: { name: string; version: string; value: string }[];
 }
 
+/** The node gets a login only for the registry of this instance's image. */
+export interface LoginRequest extends InstanceSecretsRequest {
+  registry: string;
+}
+
 /** What a person asks about one secret. `version` only computes the version of `value`, which is in base64. */
 export interface SecretsRequest {
   action: 'version' | 'create' | 'set' | 'read' | 'delete';
@@ -162,6 +169,8 @@ export interface PublicKeyRequest {
 export interface SecretsAnswer {
   version?: string;
   changed?: boolean;
+  /** Why a registry login was saved without a check. */
+  unchecked?: string;
   value?: string;
   public_key?: string;
 }

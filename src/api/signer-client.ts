@@ -3,7 +3,7 @@
 // request, and verifies against the bundle. Fails with `api_unreachable` (a retry may succeed), `api_denied`, or `identity_revoked` if the
 // node must join again.
 import { X509Certificate } from 'node:crypto';
-import type { Clock, SignedCertificate, Signer } from '#platform/ports.ts';
+import type { Clock, ClusterLogin, SignedCertificate, Signer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import { type ApiAnswer, callApi, refusalOf } from './client.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
@@ -18,6 +18,7 @@ import {
   type ImagesRequest,
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
+  type LoginRequest,
   paths,
   secretMessageBytes,
   type RefusalsReport,
@@ -101,6 +102,14 @@ export function reportVolume(options: SignerOptions, report: VolumeReport): Prom
 /** Resolves when the push of an image is in the audit. */
 export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
   return ask(options, paths.pushes, report, checkAccepted);
+}
+
+/** Never rejects: a public image needs no controller. */
+export function askLogin(options: SignerOptions, request: LoginRequest): Promise<ClusterLogin> {
+  return ask(options, paths.login, request, (api, answer): ClusterLogin => {
+    if (answer.status !== 200) throw refusalOf(api, answer);
+    return answer.fields;
+  }).catch((thrown: unknown) => ({ problem: asPhotonError(thrown).describe() }));
 }
 
 function checkAccepted(api: string, answer: ApiAnswer): void {

@@ -43,6 +43,7 @@ import { addComposeCommands } from './commands/compose.ts';
 import { addPutCommand } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
+import { addRegistryCommands } from './commands/registry.ts';
 import { addRolloutCommands } from './commands/rollout.ts';
 import { addCopyCommand } from './commands/cp/index.ts';
 import { addExecCommand, separateCommand } from './commands/exec.ts';
@@ -244,6 +245,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addTopCommand(program, action);
   addVolumeCommands(program, action);
   addImageCommands(program, action, host.env);
+  addRegistryCommands(program, action, host.stdin);
   addDebugCommand(program, action, host);
   addExecCommand(program, action, host);
   addCopyCommand(program, action, host.streams);

@@ -14,6 +14,9 @@ export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/g
 // Secrets
 export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
 
+// Registry logins
+export { listLogins, loginRegistry, logoutRegistry } from './registries.ts';
+
 // Reading records
 export { followEvents, listEvents } from './events.ts';
 export { describeRecords } from './records/describe.ts';

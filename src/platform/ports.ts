@@ -7,6 +7,7 @@ import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { LocalConnection } from '#plan/shared/local-connections.ts';
 import type { Cgroup, FilterView } from '#plan/node/packet-filter/view.ts';
 import type { ProbeTarget } from '#plan/node/health/probing.ts';
+import type { RegistryPassword } from '#plan/secrets/logins.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 
@@ -155,8 +156,11 @@ export type ContainerEngine = Engine & Required<Pick<Engine, 'images' | 'network
 
 /** The images of an engine, which other programs may use too. */
 export interface ImageStore {
-  /** Pulls the image if it is missing. Resolves to its repository digest, or to its id if it has none. `pulled`: its id, if it was missing. */
-  ensure(image: string, signal: AbortSignal): Promise<{ digest: string; pulled?: string }>;
+  /**
+   * Pulls the image if it is missing, and calls `askLogin` only then. Resolves to its repository digest, or to its id if it has none.
+   * `pulled`: its id, if it was missing.
+   */
+  ensure(image: string, signal: AbortSignal, askLogin?: AskLogin): Promise<{ digest: string; pulled?: string }>;
   /** All images. A failure means unknown, never empty. */
   list(): Promise<StoredImage[]>;
   /** Removes these names of an image, and thereby the image if it has no others. Fails if it is in use. */
@@ -449,10 +453,25 @@ export interface Signer {
   secrets(service: string, instanceId: string): Promise<{ name: string; version: string; value: Buffer }[]>;
 }
 
+/** What the cluster has for the registry of one service's image. Without `login`, the machine's Docker configuration counts. */
+export interface ClusterLogin {
+  login?: RegistryPassword;
+  /** For `registry login --stack`. */
+  stack?: string;
+  /** Why it is unknown whether the cluster has a login. */
+  problem?: string;
+}
+
+/** Asks a controller for the login of one instance at a registry. Never rejects. */
+export type AskLogin = (registry: string) => Promise<ClusterLogin>;
+
 /** Registries of images, as the controller asks them. */
 export interface Registries {
-  /** The digest that the image's tag has now, as `NAME@sha256:…`. Rejects with `timeout` if the registry is silent. */
-  digestOf(image: string): Promise<string>;
+  /**
+   * The digest that the image has now, as `NAME@sha256:…`. Rejects with `timeout` if the registry is silent, and with `facts.registry` if
+   * it requires a login, or another one.
+   */
+  digestOf(image: string, ofCluster?: ClusterLogin): Promise<string>;
 }
 
 /** Structured log lines. Put an error into the field `err`; `child` adds its fields to each line. Never throws. */

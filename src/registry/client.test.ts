@@ -1,10 +1,12 @@
 // The client against normal and hostile registries, in this process.
 import assert from 'node:assert/strict';
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
+import dns from 'node:dns';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
+import { syncBuiltinESMExports } from 'node:module';
 import { type AddressInfo, connect, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -111,6 +113,18 @@ test('a private registry gets the login by password, or as a token of the servic
   ]);
 });
 
+test("the cluster's login wins over the machine's, also for signatures; a registry that asks for none has accepted none", async () => {
+  const login = { username: 'shop', password: 'other' };
+  const registry = await serve(({ headers }, response) =>
+    response.writeHead(headers.authorization === `Basic ${btoa('shop:other')}` ? 404 : 401, { 'www-authenticate': 'Basic' }).end(),
+  );
+  const client = clientOf({ [registry]: passwordLogin });
+  await assert.rejects(client.digestOf(`${registry}/app:1`), { facts: { registry } });
+  await assert.rejects(client.digestOf(`${registry}/app:1`, { login }), { code: 'not_found' });
+  assert.equal(await checkSignatures([], one, client.signaturesOf(`${registry}/app@${one}`, { login })), 'none');
+  assert.equal(await client.tryLogin(await serve(withDigest(one)), login), false);
+});
+
 test('the target of a redirect gets no login', async () => {
   const first: string = await serve((request, response) =>
     request.headers.authorization === undefined
@@ -127,7 +141,7 @@ test('the target of a redirect gets no login', async () => {
     createServer,
     besides(leading),
   );
-  await assert.rejects(clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`), /requires a login/);
+  await assert.rejects(clientOf({ [leading]: passwordLogin, [asking]: passwordLogin }).digestOf(`${leading}/app:1`), /answered 401/);
   assert.ok(requests.filter((request) => request.includes('HEAD / ')).every((request) => request.endsWith(' -')));
 });
 
@@ -146,6 +160,20 @@ test('no redirect and no realm leads to another local port, by address or by nam
   assert.ok(!requests.some((request) => request.includes('/private')));
   await assert.rejects(clientOf().digestOf('localhost/app:1'), /the registry localhost is not asked/);
   assert.equal(await clientOf().digestOf(`localhost:${port}/app:1`), `localhost:${port}/app@${one}`);
+});
+
+test('a name below localhost gets no request without TLS if DNS leads it to another machine', async (context) => {
+  const found = [{ address: '192.0.2.1', family: 4 }];
+  const mocked = context.mock.method(dns, 'lookup', (_name: string, _options: object, done: (...all: unknown[]) => void) =>
+    done(null, found),
+  );
+  syncBuiltinESMExports();
+  try {
+    await assert.rejects(clientOf().digestOf('hub.localhost:5000/app:1'), /it is not on loopback$/);
+  } finally {
+    mocked.mock.restore();
+    syncBuiltinESMExports();
+  }
 });
 
 test('a registry needs a certificate of a known CA; certs.d adds CAs, as for Docker', async () => {
@@ -216,8 +244,8 @@ test('every answer of a hostile registry ends in an error without its text and w
     ['endless redirects', (_, response) => response.writeHead(302, { location: '/again' }).end(), /redirects too often$/],
     ['a redirect without a target', (_, response) => response.writeHead(302).end(), /missing or unsafe$/],
     ['a redirect to plain HTTP', (_, response) => response.writeHead(302, { location: 'http://10.0.0.1/' }).end(), /missing or unsafe$/],
-    ['no challenge', (_, response) => response.writeHead(401).end(evil), /requires a login, or another one, for app$/],
-    ['endless challenges', (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(evil), /requires a login/],
+    ['no challenge', (_, response) => response.writeHead(401).end(evil), /answered 401: it requires another login for app$/],
+    ['endless challenges', (_, response) => response.writeHead(401, { 'www-authenticate': 'Basic' }).end(evil), /requires another login/],
     [
       'an unsafe token service',
       (_, response) => response.writeHead(401, { 'www-authenticate': 'Bearer realm="http://10.0.0.1/"' }).end(),
@@ -226,10 +254,16 @@ test('every answer of a hostile registry ends in an error without its text and w
     [
       'a token that is none',
       (request, response) =>
-        request.url === '/token'
+        request.url?.startsWith('/token')
           ? response.end(`{"token":"a\\r\\n${evil}"}`)
           : response.writeHead(401, { 'www-authenticate': 'Bearer realm="/token"' }).end(),
-      /requires a login/,
+      /requires another login/,
+    ],
+    [
+      'a fault of the token service',
+      ({ url = '' }, response) =>
+        response.writeHead(url.startsWith('/token') ? 502 : 401, { 'www-authenticate': 'Bearer realm="/token"' }).end(),
+      /has a token service that answered 502$/,
     ],
     ['no such image', (_, response) => response.writeHead(404).end(evil), /has no such image of app$/],
     ['a fault', (_, response) => response.writeHead(503).end(evil), /answered 503$/],

@@ -1,4 +1,4 @@
-// Asks registries about images, with the logins and CAs of this machine's Docker configuration.
+// Asks registries about images, with a login of the cluster, or with the logins and CAs of this machine's Docker configuration.
 // Guarantees: a question ends within its time, whatever the registry answers, and reads at most 4 MB an answer. A login goes only to its
 // registry and to the token service that this registry names. No error contains a secret or a text of the registry. No
 // connection goes to a local address that the name of the image does not open. Plain HTTP is used only on loopback, and for registries
@@ -14,9 +14,17 @@ import { urlToHttpOptions } from 'node:url';
 import { isIp } from '#model/address.ts';
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
 import { bundleIn, type ImageSignature, listedReferrers, listedSignatures, referrersTagOf, signatureTagOf } from './cosign.ts';
-import { hostNameOf, isLoopbackRegistry, localPortsOf, loopbackPortOf, mayConnect } from '#plan/access/registry-addresses.ts';
-import { type ImageReference, referenceOf, registryHostOf } from '#plan/shared/image.ts';
-import { type RegistryLogin, registryOf } from './login-for-image.ts';
+import {
+  hostNameOf,
+  isLocalAddress,
+  isLoopbackRegistry,
+  localPortsOf,
+  loopbackPortOf,
+  mayConnect,
+} from '#plan/access/registry-addresses.ts';
+import type { RegistryPassword } from '#plan/secrets/logins.ts';
+import { referenceOf, registryHostOf } from '#plan/shared/image.ts';
+import { loginAdvice, type RegistryLogin } from './login-for-image.ts';
 import {
   addressOf,
   challengeOf,
@@ -24,13 +32,14 @@ import {
   isInsecure,
   isValidReference,
   manifestTypes,
+  mayBePrivate,
   nextAddress,
   nextDigest,
   nextPageQuery,
   tokenIn,
 } from './protocol.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';
-import type { Registries } from '#platform/ports.ts';
+import type { ClusterLogin, Registries } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { dockerConfigDirectory, findLogin } from './logins.ts';
 
@@ -66,9 +75,9 @@ export class RegistryClient implements Registries {
     this.#timeoutMs = options.timeoutMs ?? 5000;
   }
 
-  async digestOf(image: string): Promise<string> {
-    const { name, tag } = referenceOf(image);
-    const repository = await this.#open(image);
+  async digestOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
+    const { name, tag: named, digest: tag = named } = referenceOf(image);
+    const repository = await this.#open(image, ofCluster);
     const head = await repository.read('HEAD', `manifests/${tag}`);
     const digest = head.headers['docker-content-digest'];
     if (isDigest(digest)) return `${name}@${digest}`;
@@ -81,7 +90,7 @@ export class RegistryClient implements Registries {
   /** The configuration of an image, as JSON. */
   async configurationOf(image: string): Promise<string> {
     const { digest, tag } = referenceOf(image);
-    const repository = await this.#open(image);
+    const repository = await this.#open(image, {});
     let { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     // A list of manifests, a manifest, and the configuration.
     for (let next = nextDigest(text), left = 2; next && left > 0; next = nextDigest(text), left--)
@@ -90,9 +99,9 @@ export class RegistryClient implements Registries {
   }
 
   /** The signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
-  async *signaturesOf(image: string): AsyncGenerator<ImageSignature> {
+  async *signaturesOf(image: string, ofCluster: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
     const { digest = '' } = referenceOf(image);
-    const repository = await this.#open(image);
+    const repository = await this.#open(image, ofCluster);
     const payloads = await repository.find(`manifests/${signatureTagOf(digest)}`);
     for (const { payloadDigest, signature } of listedSignatures(payloads?.text ?? ''))
       yield { form: 'payload', payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature };
@@ -106,19 +115,36 @@ export class RegistryClient implements Registries {
     if (!isComplete) yield { form: 'skipped', found: 'too_many' };
   }
 
-  async #open(image: string): Promise<Repository> {
-    const host = registryHostOf(image);
+  /** Logs in as `docker login` does. False if the registry does not ask for a login. Rejects as `digestOf`. */
+  async tryLogin(host: string, login: RegistryPassword): Promise<boolean> {
+    return (await this.#connect(host, undefined, { login })).logIn();
+  }
+
+  /** Whether the registry names a token service to which this client would not send the login. Docker would. False if that is unknown. */
+  exposes(host: string, login: RegistryPassword): Promise<boolean> {
+    return this.#connect(host, undefined, { login })
+      .then((registry) => registry.hasUnsafeRealm())
+      .catch(() => false);
+  }
+
+  async #open(image: string, ofCluster: ClusterLogin): Promise<Repository> {
     const reference = referenceOf(image);
+    if (!isValidReference(reference)) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
+    return this.#connect(registryHostOf(image), reference.path, ofCluster);
+  }
+
+  async #connect(host: string, path: string | undefined, ofCluster: ClusterLogin): Promise<Repository> {
     const own = await this.#ownCas(host);
-    const address = isValidReference(reference) ? addressOf(host, own !== '') : undefined;
-    if (!address) throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
+    const address = addressOf(host, own !== '');
+    if (!address) throw new PhotonError('image_missing', `${host} is not a valid name of a registry`);
     if (isLoopbackRegistry(host) && loopbackPortOf(host) === undefined)
       throw new PhotonError('image_missing', `the registry ${host} is not asked: without a port, it names images that the machines have`);
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
-    const { login } = await findLogin(registryOf(image), this.#configDirectory, abort.signal).finally(cancel);
-    const options = { host, address, reference, login, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs };
+    const found = await findLogin(host, ofCluster, this.#configDirectory, abort.signal).finally(cancel);
+    const logins = { login: found.login, advice: loginAdvice(host, ofCluster, found, this.#configDirectory) };
+    const options = { host, address, path, ...logins, context: () => this.#contextOf(own), timeoutMs: this.#timeoutMs, untilMs };
     const repository = new Repository(options);
     const mayUsePlain = own === '' && isInsecure(host, await readFile(daemonFile, 'utf8').catch(() => ''));
     // As Docker does, it tries TLS first.
@@ -192,6 +218,9 @@ function checkedLookup(registry: string, url: URL): LookupFunction {
       const allowed = error ? [] : found.filter(({ address }) => isAllowed(address));
       const [first] = allowed;
       if (!first) done(error ?? new Error(localAddress), []);
+      // Such a name may get a login without TLS.
+      else if (isLoopbackRegistry(url.host) && !allowed.every(({ address }) => isLocalAddress(address)))
+        done(new Error('it is not on loopback'), []);
       else if (options.all) done(null, allowed);
       else done(null, first.address, first.family);
     });
@@ -200,8 +229,11 @@ function checkedLookup(registry: string, url: URL): LookupFunction {
 interface RepositoryOptions {
   host: string;
   address: URL;
-  reference: ImageReference;
+  /** Absent for a question about the registry itself. */
+  path: string | undefined;
   login: RegistryLogin | undefined;
+  /** The next step if the registry requires a login, or another one. */
+  advice: string;
   /** For TLS. */
   context: () => SecureContext;
   timeoutMs: number;
@@ -228,6 +260,18 @@ class Repository {
     }
   }
 
+  /** False if the registry does not ask for a login. */
+  async logIn(): Promise<boolean> {
+    await this.read('GET', '');
+    return this.#authorization !== undefined;
+  }
+
+  async hasUnsafeRealm(): Promise<boolean> {
+    const { address } = this.#options;
+    const challenge = challengeOf((await this.#send(address, 'GET', {})).headers['www-authenticate']);
+    return challenge?.scheme === 'bearer' && !nextAddress(address, challenge.realm);
+  }
+
   /** Rejects unless the answer has status 200; with `not_found` for 404. */
   async read(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const answer = await this.#follow(method, what);
@@ -245,8 +289,8 @@ class Repository {
 
   /** The answer after redirects and the login, whatever its status. */
   async #follow(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
-    const { address, reference } = this.#options;
-    let at = new URL(`${reference.path}/${what}`, address);
+    const { address, path } = this.#options;
+    let at = path === undefined ? address : new URL(`${path}/${what}`, address);
     let authorization = this.#authorization;
     for (let sent = 0; sent < mostRequests; sent++) {
       const answer = await this.#send(at, method, {
@@ -275,14 +319,16 @@ class Repository {
     if (challenge?.scheme === 'bearer') {
       const service = nextAddress(at, challenge.realm);
       if (!service) throw this.problem('names a token service whose address is missing or unsafe');
-      const query = { service: challenge.service ?? '', scope: `repository:${this.#options.reference.path}:pull` };
+      const { path } = this.#options;
+      const query = { service: challenge.service ?? '', ...(path !== undefined && { scope: `repository:${path}:pull` }) };
       const answer = await (login && 'identitytoken' in login
         ? this.#refresh(service, { ...query, refresh_token: login.identitytoken })
         : this.#request(service, query, basic ? { authorization: basic } : {}));
       const token = answer.status === 200 ? tokenIn(answer.text) : undefined;
       if (token !== undefined) return `Bearer ${token}`;
+      if (answer.status >= 500 || answer.status === 429) throw this.problem(`has a token service that answered ${answer.status}`);
     } else if (basic) return basic;
-    throw this.#refusal(401);
+    throw this.#loginNeeded(401);
   }
 
   #request(service: URL, query: Record<string, string>, headers: Record<string, string>): Promise<Answer> {
@@ -316,8 +362,15 @@ class Repository {
   }
 
   #refusal(status: number): PhotonError {
-    const { path } = this.#options.reference;
-    if (status === 404) return this.problem(`has no such image of ${path}`, 'not_found');
-    return this.problem(status === 401 || status === 403 ? `requires a login, or another one, for ${path}` : `answered ${status}`);
+    const { host, path } = this.#options;
+    if (path !== undefined && (status === 404 || (status === 401 && !mayBePrivate(host, path))))
+      return this.problem(`has no such image of ${path}`, 'not_found');
+    return status === 401 || status === 403 ? this.#loginNeeded(status) : this.problem(`answered ${status}`);
+  }
+
+  #loginNeeded(status: number): PhotonError {
+    const { advice, host, login, path = 'its API' } = this.#options;
+    const message = `the registry ${host} answered ${status}: it requires ${login ? 'another' : 'a'} login for ${path}`;
+    return new PhotonError('image_missing', message, { facts: { registry: host }, next: advice });
   }
 }

@@ -1,7 +1,9 @@
 // Finds the login for an image's registry in a Docker configuration. Pure.
 // Guarantees: the same order as `docker pull`: the registry's credential helper, the default helper, the file itself. No message contains a
 // value of the file.
-import { hubHost, registryHostOf } from '#plan/shared/image.ts';
+import { loginCommand } from '#model/reasons/commands.ts';
+import type { ClusterLogin } from '#platform/ports.ts';
+import { hubHost } from '#plan/shared/image.ts';
 import { parsedObject } from './protocol.ts';
 
 /** The format that the engine expects with a pull. */
@@ -11,9 +13,8 @@ export type SavedLogin = { login: RegistryLogin } | { helper: string } | { probl
 
 const hub = 'https://index.docker.io/v1/';
 
-/** The registry of an image, as `docker login` and credential helpers name it. */
-export function registryOf(image: string): string {
-  const host = registryHostOf(image);
+/** A registry, as `docker login` and credential helpers name it. */
+export function serverAddressOf(host: string): string {
   return host === hubHost ? hub : host;
 }
 
@@ -54,13 +55,21 @@ export function helperLogin(text: string, registry: string): RegistryLogin | und
     : { serveraddress: registry, username, password: secret };
 }
 
-/** How to fix a refused pull. `directory`: of the Docker configuration. */
-export function loginAdvice(registry: string, directory: string, had: { login?: RegistryLogin; problem?: string }): string {
-  const [host, argument] = registry === hub ? ['Docker Hub', ''] : [registry, ` ${registry}`];
-  const command = `docker --config ${directory} login${argument}`;
-  if (had.problem !== undefined) return `Fix the login for ${host}: ${had.problem}`;
-  if (had.login) return `${host} rejects the login configured in ${directory}/config.json: run ${command} as the agent's user`;
-  return `${directory}/config.json has no login for ${host}: run ${command} as the agent's user`;
+/** Empty if the registry has no login. */
+export interface FoundLogin {
+  login?: RegistryLogin;
+  /** Why a configured login could not be read. */
+  problem?: string;
+}
+
+/** The next step if a registry requires a login, or another one. `found`: the result of `findLogin` in `directory`. */
+export function loginAdvice(host: string, ofCluster: ClusterLogin, found: FoundLogin, directory: string): string {
+  const command = loginCommand(host, ofCluster.stack);
+  if (ofCluster.problem !== undefined) return `Let the node get the cluster's login from a controller: ${ofCluster.problem}`;
+  if (ofCluster.login) return `Check the name of the image, or replace the refused login: ${command}`;
+  if (found.problem !== undefined) return `Add a login: ${command}; or fix that of the machine: ${found.problem}`;
+  if (found.login) return `Renew the refused login in ${directory}/config.json, or add one to the cluster: ${command}`;
+  return `Check the name of the image, or add the missing login: ${command}`;
 }
 
 const refusal = /unauthori[sz]ed|no basic auth credentials|authentication required|access denied|forbidden|(^|: )denied:/i;

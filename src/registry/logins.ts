@@ -1,4 +1,4 @@
-// Reads registry logins from the Docker configuration of this program's user.
+// Finds the login for a registry: that of the cluster, or else that in the Docker configuration of this program's user.
 // Guarantees: reads the configuration each time and never rejects. If the configuration or its credential helper fails, the caller
 // continues without a login. A helper that hangs is killed with all its children.
 import { spawn } from 'node:child_process';
@@ -7,14 +7,8 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { tryKill } from '#platform/system/exec.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { helperLogin, type RegistryLogin, savedLogin } from './login-for-image.ts';
-
-/** Empty if the registry has no login. */
-export interface FoundLogin {
-  login?: RegistryLogin;
-  /** Why a configured login could not be read. */
-  problem?: string;
-}
+import type { ClusterLogin } from '#platform/ports.ts';
+import { type FoundLogin, helperLogin, savedLogin, serverAddressOf } from './login-for-image.ts';
 
 const helperMs = 10_000;
 /** Maximum length of a helper's output; a token has a few thousand characters. */
@@ -28,7 +22,9 @@ export function dockerConfigDirectory(): string {
 }
 
 /** `directory`: the one with config.json. `signal` ends a running credential helper. Never rejects. */
-export async function findLogin(registry: string, directory: string, signal: AbortSignal): Promise<FoundLogin> {
+export async function findLogin(host: string, ofCluster: ClusterLogin, directory: string, signal: AbortSignal): Promise<FoundLogin> {
+  const registry = serverAddressOf(host);
+  if (ofCluster.login) return { login: { ...ofCluster.login, serveraddress: registry } };
   const file = join(directory, 'config.json');
   let text: string;
   try {

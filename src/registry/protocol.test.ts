@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isTagged, referenceOf, registryHostOf } from '#plan/shared/image.ts';
-import { addressOf, isInsecure, challengeOf, isValidReference, nextAddress, tokenIn } from './protocol.ts';
+import { addressOf, isInsecure, challengeOf, isValidReference, mayBePrivate, nextAddress, tokenIn } from './protocol.ts';
 
 const digest = `sha256:${'0'.repeat(64)}`;
 
@@ -87,4 +87,12 @@ test("a registry is insecure only if Docker's configuration names it, or a subne
     ['lab.example:5000', 'old.example', '10.1.2.3:5000'],
   );
   for (const other of ['', '{}', '{"insecure-registries":"lab.example"}']) assert.equal(isInsecure('lab.example', other), false);
+});
+
+test('a name without a registry and a user needs no login, so an image of the machines with that name still runs', () => {
+  const images = ['shop-web:1', 'team/web:1', 'registry.example/library/web:1'];
+  assert.deepEqual(
+    images.map((image) => mayBePrivate(registryHostOf(image), referenceOf(image).path)),
+    [false, true, true],
+  );
 });

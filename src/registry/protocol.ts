@@ -19,8 +19,14 @@ export function isDigest(text: unknown): text is string {
 }
 
 /** Whether a reference is safe in a URL. Other names exist in no registry. */
-export function isValidReference({ path, tag }: ImageReference): boolean {
+export function isValidReference({ digest, path, tag }: ImageReference): boolean {
+  if (digest !== undefined && !isDigest(digest)) return false;
   return path.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) && /^\w[\w.-]{0,127}$/.test(tag);
+}
+
+/** Docker Hub answers 401 for a name that it does not have, and no official image is private. */
+export function mayBePrivate(host: string, path: string): boolean {
+  return host !== hubHost || !path.startsWith('library/');
 }
 
 /** The API of a registry; undefined if the host is invalid. `hasOwnCa`: it uses TLS on loopback too. */

@@ -1,11 +1,13 @@
-// Finds, pulls, loads and removes images. A local image is used as it is; a missing one is pulled once for all callers, with this node's login.
-// Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry.
+// Finds, pulls, loads and removes images. A local image is used as it is; a missing one is pulled once for all callers with the same login.
+// Guarantees: removes nothing that is in use, and only the given names of an image. No error quotes the answer of a registry. A login of
+// the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/errors.ts';
 import { nextStep } from '#model/reasons/advice.ts';
-import type { Clock, ImageStore } from '#platform/ports.ts';
-import { loginAdvice, type RegistryLogin, registryOf, wantsLogin } from '#registry/login-for-image.ts';
+import type { AskLogin, Clock, ClusterLogin, ImageStore } from '#platform/ports.ts';
+import { RegistryClient } from '#registry/client.ts';
+import { loginAdvice, type RegistryLogin, wantsLogin } from '#registry/login-for-image.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/access/registry-addresses.ts';
 import type { PullGuard } from '#agent/packet-filter/pull-guard.ts';
@@ -56,6 +58,8 @@ export interface DockerImagesOptions {
 
 export class DockerImages implements ImageStore, PushStore {
   readonly #options: DockerImagesOptions;
+  readonly #registries = new RegistryClient();
+  /** By image and login. */
   readonly #pulls = new Map<string, Pull>();
   /** The removal that is running, by the full references of its image. */
   #removal: { names: readonly string[]; done: Promise<void> } | undefined;
@@ -64,7 +68,7 @@ export class DockerImages implements ImageStore, PushStore {
     this.#options = options;
   }
 
-  async ensure(image: string, signal: AbortSignal): Promise<Found> {
+  async ensure(image: string, signal: AbortSignal, askLogin?: AskLogin): Promise<Found> {
     if (this.#removal?.names.includes(fullReference(image))) await this.#removal.done.catch(() => undefined);
     const local = await this.#local(image);
     if (local) return { digest: local.digest };
@@ -85,7 +89,9 @@ export class DockerImages implements ImageStore, PushStore {
         },
       );
     }
-    const running = this.#pulls.get(image) ?? this.#begin(image);
+    const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
+    const key = JSON.stringify([image, ofCluster]);
+    const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
     running.waiting++;
     try {
       return await untilAborted(running.done, signal);
@@ -95,13 +101,13 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  #begin(image: string): Pull {
+  #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {
     const abort = new AbortController();
-    const done = this.#pull(image, abort).finally(() => this.#pulls.delete(image));
+    const done = this.#pull(image, ofCluster, abort).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
     const pull = { done, abort, waiting: 0 };
-    this.#pulls.set(image, pull);
+    this.#pulls.set(key, pull);
     return pull;
   }
 
@@ -216,10 +222,15 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  async #pull(image: string, abort: AbortController): Promise<Found> {
+  async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController): Promise<Found> {
     const { configDirectory } = this.#options;
-    const registry = registryOf(image);
-    const found = await findLogin(registry, configDirectory, abort.signal);
+    const registry = registryHostOf(image);
+    if (ofCluster.login && (await this.#registries.exposes(registry, ofCluster.login)))
+      throw new PhotonError('image_missing', `could not pull ${image}: its registry would send the login to a token service without TLS`, {
+        facts: { image },
+        next: 'Give the token service an https address in the configuration of the registry; the agent retries the pull',
+      });
+    const found = await findLogin(registry, ofCluster, configDirectory, abort.signal);
     try {
       return await this.#guarded(image, () => this.#pullWith(found.login, image, abort));
     } catch (error) {
@@ -227,7 +238,7 @@ export class DockerImages implements ImageStore, PushStore {
       throw new PhotonError('image_missing', error.message, {
         cause: error,
         facts: error.facts,
-        next: loginAdvice(registry, configDirectory, found),
+        next: loginAdvice(registry, ofCluster, found, configDirectory),
       });
     }
   }
@@ -281,7 +292,7 @@ function missing(image: string, words: string): PhotonError {
     });
   }
   return new PhotonError('image_missing', `could not pull ${image}: ${pullProblem(words)}`, {
-    facts: { image, ...(wantsLogin(words) && { registry: registryOf(image) }) },
+    facts: { image, ...(wantsLogin(words) && { registry: registryHostOf(image) }) },
     next: pullAdvice(words),
   });
 }

@@ -1,22 +1,25 @@
 import assert from 'node:assert/strict';
-import { randomBytes, sign } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import Docker from 'dockerode';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
+import { ensureBenchImage } from '#e2e/harness/images.ts';
+import {
+  pushPrivate,
+  refreshToken,
+  registryLogin,
+  startPasswordRegistry,
+  startTokenRegistry,
+} from '#e2e/harness/servers/private-registry.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, processesNaming, type Scratch } from '#e2e/harness/scratch.ts';
 import type { PhotonError } from '#model/errors.ts';
+import type { ClusterLogin } from '#platform/ports.ts';
 import { createDockerEngine } from './engine.ts';
 
-const [user, password] = ['ops', 'open sesame'];
-/** bcrypt, the only format that the registry accepts. */
-const passwords = `${user}:$2b$05$f0vCPuhE/TIALWqzMjw7t./vmORyf7Hx35PRHBgS8z8x44TlozMPi\n`;
-const refreshToken = 'refresh-me';
+const { username: user, password } = registryLogin;
 const image = 'team/app:1';
 
 let scratch: Scratch;
@@ -27,32 +30,6 @@ let basic: string;
 let tokens: string;
 let config: string;
 const path = process.env['PATH'];
-const openssl = new OpensslWorkshop();
-
-/** Issues tokens that the registry accepts, for callers with the refresh token. */
-async function startTokenService(): Promise<{ realm: string; rootcertbundle: string }> {
-  const { certFile, certPem, keyPem } = openssl.certificate(undefined, {});
-  const encoded = (part: object): string => Buffer.from(JSON.stringify(part)).toString('base64url');
-  const header = { typ: 'JWT', alg: 'ES256', x5c: [certPem.replace(/-----.*?-----|\s/g, '')] };
-  const now = Math.floor(Date.now() / 1000);
-  const access = [{ type: 'repository', name: 'team/app', actions: ['pull'] }];
-  const claims = { iss: 'tests', sub: user, aud: 'images', exp: now + 3600, nbf: now - 60, iat: now, jti: 'one', access };
-  const body = `${encoded(header)}.${encoded(claims)}`;
-  const signature = sign('sha256', Buffer.from(body), { key: keyPem, dsaEncoding: 'ieee-p1363' }).toString('base64url');
-  const server = createServer((request, response) => {
-    let text = '';
-    request.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
-    request.on('end', () => {
-      const form = new URLSearchParams(text);
-      const known = form.get('grant_type') === 'refresh_token' && form.get('refresh_token') === refreshToken;
-      response.writeHead(known ? 200 : 401, { 'content-type': 'application/json' });
-      response.end(JSON.stringify(known ? { access_token: `${body}.${signature}`, expires_in: 3600 } : { details: 'no' }));
-    });
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  scratch.onClose(() => void server.close());
-  return { realm: `http://127.0.0.1:${(server.address() as { port: number }).port}/token`, rootcertbundle: certFile };
-}
 
 function configure(content: object | string): void {
   writeFileSync(join(config, 'config.json'), typeof content === 'string' ? content : JSON.stringify(content), { mode: 0o600 });
@@ -68,7 +45,7 @@ function helper(script: string): string {
 }
 
 /** Pulls with a new engine port. Returns the digest, or the error. */
-async function pull(registry: string): Promise<string> {
+async function pull(registry: string, ofCluster: ClusterLogin = {}): Promise<string> {
   const options = {
     clusterId: 'c',
     nodeId: 'n',
@@ -78,10 +55,12 @@ async function pull(registry: string): Promise<string> {
     filesDirectory: config,
   };
   const engine = createDockerEngine({ ...options, socketPath: handle.agentSocketPath, configDirectory: config });
-  return engine.images.ensure(`${registry}/${image}`, new AbortController().signal).then(
-    ({ digest }) => digest,
-    (error: PhotonError) => `${error.code}: ${error.explain()}`,
-  );
+  return engine.images
+    .ensure(`${registry}/${image}`, new AbortController().signal, () => Promise.resolve(ofCluster))
+    .then(
+      ({ digest }) => digest,
+      (error: PhotonError) => `${error.code}: ${error.explain()}`,
+    );
 }
 
 const encodedLogin = (text: string): string => Buffer.from(text).toString('base64');
@@ -95,15 +74,8 @@ describe('images of a registry with a login', () => {
     handle = await ensureDocker();
     docker = new Docker({ socketPath: handle.socketPath, version: 'v1.41' });
     await ensureBenchImage(handle);
-    writeFileSync(join(scratch.dir, 'passwords'), passwords);
-    basic = await startRegistry(scratch, 'basic', { htpasswd: { realm: 'tests', path: join(scratch.dir, 'passwords') } });
-    tokens = await startRegistry(scratch, 'tokens', { token: { ...(await startTokenService()), service: 'images', issuer: 'tests' } });
-    const repo = `${basic}/team/app`;
-    await docker.getImage(benchImage).tag({ repo, tag: '1' });
-    const push = await docker.getImage(`${repo}:1`).push({ authconfig: { username: user, password, serveraddress: basic } });
-    let said = '';
-    for await (const chunk of push) said += String(chunk);
-    assert.doesNotMatch(said, /"error"/);
+    [basic, tokens] = [await startPasswordRegistry(scratch), await startTokenRegistry(scratch)];
+    await pushPrivate(handle, `${basic}/team/app`);
   });
   beforeEach(async () => {
     for (const registry of [basic, tokens]) {
@@ -115,7 +87,6 @@ describe('images of a registry with a login', () => {
   });
   after(async () => {
     process.env['PATH'] = path;
-    openssl.close();
     await scratch?.close();
     await handle?.stop();
   });
@@ -142,12 +113,9 @@ describe('images of a registry with a login', () => {
     const wrong = 'open barley';
     const silent = helper('sleep 1000');
     for (const [content, helps] of [
-      [{}, new RegExp(`has no login for ${basic}: run docker --config ${config} login ${basic} as the agent's user$`)],
-      [{ credsStore: helper('echo credentials not found in native keychain; exit 1') }, /has no login for/],
-      [
-        { auths: { [basic]: { auth: encodedLogin(`${user}:${wrong}`) } } },
-        /rejects the login configured in .*config\.json: run docker --config .* login/,
-      ],
+      [{}, new RegExp(`add the missing login: photoncloud-ctl registry login ${basic} --user USER$`)],
+      [{ credsStore: helper('echo credentials not found in native keychain; exit 1') }, /add the missing login/],
+      [{ auths: { [basic]: { auth: encodedLogin(`${user}:${wrong}`) } } }, /Renew the refused login in .*config\.json/],
       [{ auths: { [basic]: { auth: 'nonsense' } } }, /config\.json: auth of 127.* is not USER:PASSWORD in base64$/],
       [`{"auths": {"${basic}": {"auth": "${encodedLogin(wrong)}"`, /config\.json: it is not JSON$/],
       [
@@ -166,6 +134,14 @@ describe('images of a registry with a login', () => {
       for (const text of [wrong, encodedLogin(wrong), encodedLogin(`${user}:${wrong}`)]) assert.ok(!said.includes(text), said);
     }
     assert.deepEqual(processesNaming(`docker-credential-${silent}`), [], 'a helper that hung is ended');
+  });
+
+  it("are pulled with the cluster's login instead of the node's; the node's still counts if no controller answers", async () => {
+    configure({ auths: { [basic]: { auth: encodedLogin(`${user}:${password}`) } } });
+    const refused = await pull(basic, { login: { username: user, password: 'open barley' }, stack: 'shop' });
+    assert.match(refused, /replace the refused login: photoncloud-ctl registry login \S+ --user USER --stack shop$/);
+    assert.match(await pull(tokens, { problem: 'no answer' }), /from a controller: no answer$/);
+    assert.match(await pull(basic, { problem: 'no answer' }), /@sha256:/);
   });
 
   it('do not affect others: an image without a login is pulled despite a broken credential helper', async () => {

@@ -137,6 +137,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
       : `apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
   ungranted_writer: 'nothing: that instance is stopping',
   image_pending: 'nothing: its instances start when the registry has answered, or after a few seconds',
+  login_needed: 'see the logins: photoncloud-ctl registry list',
   unheard: 'wait a few seconds; if it stays, read the log of the agent on its node',
   waiting_for_dependency: (_, { services: [first = 'SERVICE'] = [] }: { services?: readonly string[] }) =>
     `see why ${first} is not ready: photoncloud-ctl why service/${first}`,
@@ -238,7 +239,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   identity_lost: joinAgain,
   // Instances.
   image_missing:
-    "push the image or correct run.image; if a compose file builds it, add --build to stack deploy; if the registry requires a login, run docker login on the node as the agent's user. The agent retries the pull",
+    'push the image or correct run.image; if a compose file builds it, add --build to stack deploy. The agent retries the pull',
   port_taken: (_, { port }) =>
     `free the port on the node${typeof port !== 'number' ? '' : ` (ss -ltunp 'sport = :${port}' shows the process)`}, or change host_port in run, run.publish or extra_ports; without host_port the controller chooses another port`,
   waiting: 'check that the agent reaches the store',

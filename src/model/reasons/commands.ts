@@ -41,3 +41,7 @@ export function secretCommand(verb: 'create' | 'set', { name, scope }: SecretId)
   const stack = stackOfScope(scope);
   return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
 }
+
+export function loginCommand(registry: string, stack?: string): string {
+  return `photoncloud-ctl registry login ${registry} --user USER${stack === undefined ? '' : ` --stack ${stack}`}`;
+}

@@ -71,6 +71,8 @@ export const serviceReasons = {
   /** `images`: each digest with its nodes. */
   image_differs: row({ images: 'texts' }, ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`),
   image_pending: row({ image: 'text' }, ({ image }) => `the controller asks the registry for the digest of ${image}`),
+  /** `version`: of the cluster's login that was tried. */
+  login_needed: row({ problem: 'text', advice: 'text?', version: 'text?' }, ({ problem }) => problem),
   /** `lacks`: one of `GrantGap`; `access`: what is not granted; `spec_sha256`: the digest that a grant needs. */
   grant_missing: row({ service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' }, ({ access, lacks }) => {
     const other = grantedInstead[lacks];
@@ -93,7 +95,8 @@ export const serviceReasons = {
   dependency_cycle: row({ services: 'texts' }, ({ services }) => `${services.join(' waits for ')}: none of them can start`),
   rollout_paused: row(
     { service: 'text', revision: 'text', previous: 'text?' },
-    ({ revision, previous }) => `the rollout from revision ${previous} to ${revision} is paused`,
+    ({ revision, previous }) =>
+      `the rollout ${previous === undefined ? 'of revision' : `from revision ${previous} to`} ${revision} is paused`,
   ),
   rollout_deadline: row({}, () => 'a rollout is in progress'),
 } as const;

@@ -12,6 +12,7 @@ import { parseWholeIds } from '#ops/records/kinds.ts';
 import { documentOf } from '#ops/records/read.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { grantKeys, missingGrant } from '#ops/wait/grants.ts';
+import { loginPrefix, missingLogin } from '#ops/wait/logins.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/wait/rows.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { runIn, runOf } from './find-run.ts';
@@ -97,10 +98,13 @@ export function runRows(
       see?.(run);
       const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
       if (missing) return missing;
+      const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
+      const login = hasNotBegun && missingLogin(clusterId, mirror, service);
+      if (login) return login;
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };
     };
     return { name: id, about: `job-run/${service}/${id}`, evaluate };
   });
-  return { rows, watched: [...keys, ...runs.flatMap(({ service }) => grantKeys(clusterId, service))] };
+  return { rows, watched: [...keys, loginPrefix(clusterId), ...runs.flatMap(({ service }) => grantKeys(clusterId, service))] };
 }

@@ -6,8 +6,11 @@ import type { OpContext } from '#ops/context.ts';
 export interface Secrets {
   /** The version that each value has, or would get. Writes no secret. */
   versionsOf(contents: readonly SecretContent[]): Promise<string[]>;
-  /** Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. */
-  put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean }>;
+  /**
+   * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
+   * tried first, or `unchecked` says why not.
+   */
+  put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
   /** By default the current version. It is audited. Throws `not_found`. */
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Throws `not_found`, and `conflict` if the secret is in use. */

@@ -59,7 +59,8 @@ function volumesByImage(bundle: ComposeBundle, converted: Conversion, running: r
   return new Map(imagesOf(converted).map((image) => [image, of(image)]));
 }
 
-function checkStackName(name: string): void {
+/** Throws `invalid_argument`. */
+export function checkStackName(name: string): void {
   if (/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/.test(name)) return;
   throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a stack`, {
     expected: 'up to 40 lower-case letters, digits and hyphens, such as immich',

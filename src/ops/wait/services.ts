@@ -8,13 +8,14 @@ import { isReplacedInPlace } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
+import { loginPrefix, missingLogin } from './logins.ts';
 import { type Observed, type Progress, progressOf, type Target } from './rollout-progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from './rows.ts';
 
 /**
- * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, without a grant, or if a service is
- * deleted.
+ * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, without a grant or a login, or if a
+ * service is deleted.
  */
 export function waitServices(context: OpContext, { targets, timeoutMs }: { targets: readonly Target[]; timeoutMs: number }): Wait {
   return waitRows(context, serviceRows(context, targets), timeoutMs);
@@ -28,11 +29,13 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
     about: target.service,
     evaluate: (mirror: Mirror) => {
       const progress = missingGrant(clusterId, mirror, target.service) ?? progressOf(target, observe(clusterId, mirror, target.service));
+      const login = progress.state === 'waiting' && missingLogin(clusterId, mirror, target.service);
+      if (login) return login;
       return progress.state === 'failed' ? progress : routes(mirror, target.service, progress);
     },
   }));
   const watched = targets.flatMap(({ service }) => partPrefixes(clusterId, service));
-  return { rows, watched: [...watched, prefixOf(clusterId, 'grant'), ...routePrefixes(clusterId)] };
+  return { rows, watched: [...watched, prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)] };
 }
 
 /** Waits until no instance of the deleted services is left. Fails if a service is created again. */

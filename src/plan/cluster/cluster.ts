@@ -30,8 +30,8 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   massLoss: boolean;
   /** Nodes that lost their agents. */
   lostCount: number;
-  /** Images whose digests the next plans need, by the keys of their revisions. */
-  images: ReadonlyMap<string, string>;
+  /** Images whose digests the next plans need. */
+  images: Readonly<PlanContext['images']>;
 }
 
 /** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */

@@ -15,7 +15,7 @@ import { type NodeView, type NodeViews, viewNodes } from './nodes/node-health.ts
 import type { Blocked } from '#plan/shared/plan.ts';
 import type { PlanCache } from './plan-cache.ts';
 import { findUnaddressed } from './names/facts.ts';
-import type { ClusterSnapshot } from './state/snapshot.ts';
+import type { ClusterSnapshot, ImageQuestion } from './state/snapshot.ts';
 import { type Reserved } from '#plan/access/reserved.ts';
 import type { Service } from '#model/generated.ts';
 import { joinGroupsOf } from './placement/join-groups.ts';
@@ -38,8 +38,8 @@ export interface PlanContext {
   cache: PlanCache | undefined;
   actions: ClusterAction[];
   blocked: Blocked[];
-  /** Images of new revisions whose digests only a registry knows, by the keys of the revisions. */
-  images: Map<string, string>;
+  /** Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the login. */
+  images: Map<string, ImageQuestion>;
   /** Key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }

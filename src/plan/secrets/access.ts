@@ -2,10 +2,15 @@
 import type { Assignment, Service } from '#model/generated.ts';
 import { clusterScope, scopeOf, type SecretId } from '#model/secrets.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import { loginIn } from './logins.ts';
 
 /** Why the person may not read, compare or change a secret; undefined if that is allowed. */
-export function secretRefusal(role: PersonRole, { scope }: SecretId): string | undefined {
+export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
+  const login = loginIn({ name, scope });
+  if (login && !isChange) return 'a registry login is only for controllers and nodes';
+  if (login && login.stack === undefined && (role === 'viewer' || role === 'deployer'))
+    return `a login for all stacks needs the role operator, and you have ${role}; a deployer can use --stack`;
   return role === 'viewer' ? 'this needs the role deployer, and you have viewer' : undefined;
 }
 

@@ -38,7 +38,10 @@ export function explainRun(why: Why, service: string, id: string): boolean {
   }
   for (const one of plan.blocked) if (one.key === key) blockPlanned(why, run, one);
   followRun(why, run);
-  followPlan(why, (one) => one === key);
+  // This plan has no answers of registries.
+  const login = tables.statuses.get(service)?.record.blocked.find(({ reason }) => reason === 'login_needed');
+  if (login && run.revision === undefined) why.block(`service ${service}`, login);
+  else followPlan(why, (one) => one === key);
   return true;
 }
 

@@ -244,9 +244,12 @@ function followService(
     const record = made?.writes.find((write) => write.key === key)?.record as ServiceInstance | undefined;
     return record !== undefined && stuck.has(record.slot);
   };
-  followPlan(why, (key) => isOf(tables.clusterId, key, name) && !isStuck(key));
+  // This plan has no answers of registries.
+  const needsLogin = status?.blocked.some(({ reason }) => reason === 'login_needed');
+  if (!needsLogin) followPlan(why, (key) => isOf(tables.clusterId, key, name) && !isStuck(key));
   for (const record of instances) followInstance(why, record);
   if (why.leader === undefined) return;
+  if (needsLogin) return why.follow('the controller asks the registry again', 'after a login, and about every minute');
   const there = service && whenDependenciesAre(why, service);
   if (there !== undefined && status?.blocked.some(({ reason }) => reason === 'waiting_for_dependency'))
     why.follow('the waiting instances start', there);

@@ -85,7 +85,7 @@ export class Vault {
 
   /** A version for a person, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
   async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
-    const version = asked ?? (await this.#current(id));
+    const version = asked ?? (await this.current(id));
     if (version === undefined) throw missing(id);
     const value = await this.value({ ...id, version });
     await this.#retry(id, () => this.#commit([], { actor, action: 'secret_read', subject: secretTitle(id), reason: `version ${version}` }));
@@ -113,13 +113,13 @@ export class Vault {
   /** A key of the cluster itself. The first controller that needs it creates it. */
   async own(name: string, create: () => Buffer | Promise<Buffer>): Promise<Buffer> {
     const id = { scope: clusterScope, name };
-    if ((await this.#current(id)) === undefined)
+    if ((await this.current(id)) === undefined)
       await this.#put({ ...id, version: randomBytes(8).toString('hex'), value: await create() }, 'controller', true).catch(
         (thrown: unknown) => {
           if (!(thrown instanceof PhotonError && thrown.code === 'already_exists')) throw thrown;
         },
       );
-    return this.value({ ...id, version: (await this.#current(id)) ?? 'none' });
+    return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
   async #put(content: SecretContent & SecretVersionId, actor: string, isNew: boolean): Promise<boolean> {
@@ -157,7 +157,8 @@ export class Vault {
     return isChanged;
   }
 
-  async #current(id: SecretId): Promise<string | undefined> {
+  /** Undefined if the secret does not exist. */
+  async current(id: SecretId): Promise<string | undefined> {
     return (await this.#record(id)).versions[0]?.version;
   }
 

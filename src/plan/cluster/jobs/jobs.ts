@@ -11,6 +11,7 @@ import { deleteEnded, endInstance } from '#plan/cluster/services/ending.ts';
 import { admitRequest } from '#plan/cluster/services/grants.ts';
 import { type InstanceView, partsOf } from '#plan/cluster/services/instances.ts';
 import { endOrphan } from '#plan/cluster/services/orphans.ts';
+import { loginWait } from '#plan/cluster/services/revision-image.ts';
 import { deleteOldRevisions } from '#plan/cluster/services/revisions.ts';
 import { advanceRun, hasEnded } from './run.ts';
 import { planSchedule } from './schedule.ts';
@@ -35,7 +36,8 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
     ungranted: admitRequest(context, entry),
     placers: new Map(),
   };
-  if (pass.ungranted) report.blocked.push(pass.ungranted);
+  const wait = pass.ungranted ?? loginWait(context, service, report.revision);
+  if (wait) report.blocked.push(wait);
   planSchedule(context, entry, active, report);
   for (const run of active) advanceRun(pass, run);
   endOthers(pass);

@@ -10,7 +10,7 @@ import { parseTimestamp, timestamp } from '#model/time.ts';
 import { planAction, replace } from '#plan/cluster/context.ts';
 import { specOf } from '#plan/cluster/services/assignments.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
-import { imageOfRevision } from '#plan/cluster/services/revision-image.ts';
+import { imageOfRevision, loginWait } from '#plan/cluster/services/revision-image.ts';
 import { endInstance } from '#plan/cluster/services/ending.ts';
 import { secretWait } from '#plan/cluster/services/secrets.ts';
 import { sameJson } from '#model/json.ts';
@@ -62,7 +62,9 @@ function begin(step: Step): void {
   if (wait || revision === undefined || !spec) return;
   const image = imageOfRevision(context, service, revision);
   if (!image) {
-    context.blocked.push({ key: step.entry.key, ...explain('image_pending', { image: spec.run.image ?? '' }) });
+    const login = loginWait(context, service, revision);
+    if (login) step.waits.push(login);
+    else context.blocked.push({ key: step.entry.key, ...explain('image_pending', { image: spec.run.image ?? '' }) });
     return;
   }
   const recorded = context.snapshot.tables.revisions.get(service.name);

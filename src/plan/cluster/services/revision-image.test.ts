@@ -54,7 +54,7 @@ test('until the registry answers, nothing starts or stops, and the running revis
   cluster.settle();
   assert.deepEqual(cluster.instances('web'), before);
   const { blocked, images } = cluster.plan();
-  assert.deepEqual([...images.values()], ['app:2']);
+  assert.deepEqual([...images.values()], [{ image: 'app:2' }]);
   assert.ok(blocked.some(({ reason }) => reason === 'image_pending'));
   open.clear();
   cluster.settle();
@@ -134,5 +134,48 @@ test('a registry on loopback is not asked without a grant, also not for a run th
   cluster.settle();
   cluster.registry = () => undefined;
   cluster.put('grant', { service: 'web', access: ['loopback:5000'], later_revisions: true }, 'web');
-  assert.deepEqual([...cluster.plan().images.values()], [run.image]);
+  assert.deepEqual([...cluster.plan().images.values()], [run]);
+});
+
+const refusal = { refusal: 'the registry answered 401', advice: 'Log in' };
+
+function logIn(cluster: ModelCluster, scope: string, digit: string): void {
+  const name = 'registry:registry.example';
+  const versions = [{ version: digit.repeat(16), created_at: '2026-01-01T00:00:00Z', created_by: 'anna' }];
+  cluster.put('secret', { scope, name, versions }, scope, name);
+}
+
+test('while a revision needs a login, the previous one gets missing instances and no deadline passes; a login continues it', () => {
+  const cluster = clusterWith((image, login) => (login || image === 'app:1' ? { digest: `${image}@digest` } : refusal));
+  cluster.put('service', serviceOf('web', { replicas: 1 }));
+  cluster.settle();
+  const run = { image: 'registry.example/app:2' };
+  cluster.put('service', serviceOf('web', { replicas: 2, run }));
+  cluster.put('service', serviceOf('new', { run }));
+  cluster.settle();
+  cluster.nowMs += 86_400_000;
+  cluster.settle();
+  assert.deepEqual([cluster.instances('web').length, digests(cluster), cluster.instances('new')], [2, ['app:1@digest'], []]);
+  for (const name of ['web', 'new']) {
+    const { blocked, rollout } = cluster.status(name) ?? assert.fail();
+    assert.deepEqual([blocked.map(({ reason }) => reason), rollout?.state], [['login_needed'], 'paused']);
+  }
+  logIn(cluster, '_', '1');
+  cluster.settle();
+  for (const name of ['web', 'new'])
+    assert.deepEqual([digests(cluster, name), cluster.status(name)?.rollout?.state], [[`${run.image}@digest`], 'complete']);
+});
+
+test("a stack's own login wins, and holds for no other stack, also if that names the digest", () => {
+  const cluster = clusterWith((image, login) => (login?.scope === 'shop' ? { digest: `${image}@digest` } : refusal));
+  logIn(cluster, '_', '1');
+  logIn(cluster, 'shop', '2');
+  const images = ['registry.example/app:1', `registry.example/app@sha256:${'0'.repeat(64)}`];
+  for (const stack of ['shop', 'blog', undefined])
+    for (const [at, image] of images.entries()) {
+      const name = `${stack ?? 'plain'}-${at}`;
+      cluster.put('service', serviceOf(name, { ...(stack && { stack }), run: { image } }));
+      cluster.settle();
+      assert.equal(cluster.instances(name).length, stack === 'shop' ? 1 : 0, name);
+    }
 });

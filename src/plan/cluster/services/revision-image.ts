@@ -1,16 +1,21 @@
 // Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
-// If the registry does not answer, the revision runs the tag, and its record says why. A grant's image wins over the registry.
+// If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
+// A grant's image wins over the registry.
 import type { Service, ServiceRevision } from '#model/generated.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import { secretKey } from '#model/secrets.ts';
 import { requestGap, workloadOfService } from '#plan/access/grants.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
-import { isTagged } from '#plan/shared/image.ts';
+import type { ClusterTables, ImageQuestion } from '#plan/cluster/state/snapshot.ts';
+import { chooseLogin, loginIn } from '#plan/secrets/logins.ts';
+import { isImageId, isTagged, registryHostOf } from '#plan/shared/image.ts';
 import type { InstanceView } from './instances.ts';
 
 /** The fields of a revision's record about its image. */
 export type RevisionImage = Pick<ServiceRevision, 'image_digest' | 'image_problem'>;
 
-/** Undefined until the registry has answered: no instance may start. `instances`: those of the service. */
+/** Undefined until the registry has answered, or while it requires a login: no instance may start. `instances`: those of the service. */
 export function imageOfRevision(
   context: PlanContext,
   service: Service,
@@ -25,10 +30,13 @@ export function imageOfRevision(
   const running = instances.find((view) => view.record.revision === revision)?.assignment?.record;
   if (running) return running.image_digest === undefined ? {} : { image_digest: running.image_digest };
   const key = context.key('revision', name, revision);
-  if (run?.image === undefined || !isTagged(run.image) || !memory.images || tables.invalid.has(key)) return {};
+  if (run?.image === undefined || !memory.images || tables.invalid.has(key)) return {};
+  const hasTag = isTagged(run.image);
+  if (!hasTag && !mayBeOfOtherStack(tables, run.image, service.stack)) return {};
   const grant = tables.grants.get(name)?.record;
   // Otherwise a deployer could move the tag, and restart the service.
   if (
+    hasTag &&
     grant?.image !== undefined &&
     grant.spec_sha256 !== undefined &&
     grant.spec_sha256 === workloadOfService(service, context.reserved).spec
@@ -36,8 +44,37 @@ export function imageOfRevision(
     return isTagged(grant.image) ? { image_problem: 'its grant names the image by its tag' } : { image_digest: grant.image };
   // The question is itself an access, if the registry is on loopback.
   if (requestGap(grant, service, workloadOfService(service, context.reserved))) return undefined;
-  context.images.set(key, run.image);
-  const answer = memory.images.get(key);
-  if (!answer) return undefined;
+  const asked = questionOf(context, service, revision);
+  context.images.set(asked.key, asked.question);
+  const answer = memory.images.get(asked.key);
+  if (!answer || 'refusal' in answer) return undefined;
+  if (!hasTag) return {};
   return 'digest' in answer ? { image_digest: answer.digest } : { image_problem: answer.problem.slice(0, 1000) };
+}
+
+/** Why a revision without an image waits for a person; undefined if it only waits for an answer. */
+export function loginWait(context: PlanContext, service: Service, revision: string | undefined): Explained | undefined {
+  if (revision === undefined) return undefined;
+  const { key, question } = questionOf(context, service, revision);
+  const answer = context.snapshot.memory.images?.get(key);
+  if (!answer || !('refusal' in answer)) return undefined;
+  return explain('login_needed', { problem: answer.refusal, advice: answer.advice, version: question.secret?.version });
+}
+
+/** Another login gives another key, so the controller asks again. */
+function questionOf(context: PlanContext, { name, run, stack }: Service, revision: string): { key: string; question: ImageQuestion } {
+  const image = run?.image ?? '';
+  const { secrets } = context.snapshot.tables;
+  const login = chooseLogin(registryHostOf(image), stack, (id) => secrets.get(secretKey(id))?.record.versions[0]?.version);
+  return { key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`, question: { image, ...login } };
+}
+
+/** Whether a node may have this image by the login of another stack. Then the registry decides, although the digest is known. */
+function mayBeOfOtherStack({ secrets }: ClusterTables, image: string, own: string | undefined): boolean {
+  if (isImageId(image)) return false;
+  const host = registryHostOf(image);
+  return [...secrets.values()].some(({ record }) => {
+    const { registry, stack } = loginIn(record) ?? {};
+    return registry === host && stack !== undefined && stack !== own;
+  });
 }

@@ -52,7 +52,7 @@ export function recordRevisions(recording: Recording): void {
   const highest = Math.max(0, ...others.map(({ record }) => record.number ?? 0));
   const numbered = recorded?.record.number !== undefined && recorded.record.number > highest;
   const number = numbered ? (recorded.record.number ?? 0) : highest + 1;
-  if (!recorded && spec && !context.snapshot.tables.invalid.has(key)) {
+  if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
     const created_at = timestamp(context.snapshot.nowMs);
     const record: ServiceRevision = { service: service.name, revision, number, created_at, ...image, spec };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);

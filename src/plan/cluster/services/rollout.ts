@@ -34,6 +34,8 @@ export interface RolloutInput {
   revision: string;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
+  /** The revision waits for a registry login, which pauses its rollout. */
+  needsLogin: boolean;
   status: Entry<ServiceStatus> | undefined;
   revisions: ReadonlyMap<string, Entry<ServiceRevision>> | undefined;
   /** Whether the record of a revision is unreadable. */
@@ -96,9 +98,9 @@ function beginRollout(input: RolloutInput, previous: string | undefined): Rollou
   return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
 }
 
-/** Without a previous revision there is nothing to keep, so a pause has no effect. */
+/** Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
-  return updateOf(input.service.record).paused && previous !== undefined && isKnown(input, previous);
+  return input.needsLogin || (updateOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
 }
 
 function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {

@@ -8,6 +8,7 @@ import type * as t from '#model/generated.ts';
 import { isReportedKind, parseKey } from '#model/keys.ts';
 import type { Kind } from '#model/kinds.ts';
 import { secretKey } from '#model/secrets.ts';
+import type { ChosenLogin } from '#plan/secrets/logins.ts';
 import { boundedInstanceReport, boundedNodeReport } from '#plan/cluster/reports/bounds.ts';
 
 /** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
@@ -94,8 +95,13 @@ export interface LastKnown {
   readonly assignments: ReadonlyMap<string, t.Assignment>;
 }
 
-/** What a registry answered about the tag of an image: its digest, or why there is none. */
-export type ImageAnswer = { digest: string } | { problem: string };
+/** What the controller asks a registry, and with which login. */
+export interface ImageQuestion extends ChosenLogin {
+  image: string;
+}
+
+/** What a registry answered about an image: its digest, why there is none, or why it needs a login. */
+export type ImageAnswer = { digest: string } | { problem: string } | { refusal: string; advice: string | undefined };
 
 /** A cron expression and its IANA time zone. */
 export interface Schedule {
@@ -127,7 +133,7 @@ export interface ClusterMemory {
   readonly clockOffMs: ReadonlyMap<string, number>;
   /** The last valid state of lost or broken records. */
   readonly recall: LastKnown;
-  /** What registries answered, by the key of the revision that needs the image. Absent if this program asks none. */
+  /** What registries answered, by the keys of `ClusterPlan.images`. Absent if this program asks none. */
   readonly images?: ReadonlyMap<string, ImageAnswer>;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;

@@ -7,6 +7,7 @@ import { keyOf, parseKey } from '#model/keys.ts';
 import { reasonFieldsOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { SecretId } from '#model/secrets.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/cluster/cluster.ts';
@@ -61,7 +62,7 @@ export class ModelCluster {
   endsWith: (instance: ServiceInstance) => number | undefined = () => 0;
 
   /** What registries answer; without it, nothing asks them. No answer: the question is still open. */
-  registry: ((image: string) => ImageAnswer | undefined) | undefined;
+  registry: ((image: string, login?: SecretId) => ImageAnswer | undefined) | undefined;
   readonly #images = new Map<string, ImageAnswer>();
 
   /** The planner may have an internal fault. */
@@ -173,8 +174,8 @@ export class ModelCluster {
   /** Returns whether there are new answers. */
   #askRegistries(images: ClusterPlan['images']): boolean {
     const before = this.#images.size;
-    for (const [key, image] of images) {
-      const answer = this.#images.get(key) ?? this.registry?.(image);
+    for (const [key, { image, secret }] of images) {
+      const answer = this.#images.get(key) ?? this.registry?.(image, secret);
       if (answer) this.#images.set(key, answer);
     }
     const hasNew = this.#images.size > before;

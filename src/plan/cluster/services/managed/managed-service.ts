@@ -15,7 +15,7 @@ import { globalSlots } from './global.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { startWait } from '#plan/cluster/services/grants.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/cluster/services/instances.ts';
-import { imageOfRevision, type RevisionImage } from '#plan/cluster/services/revision-image.ts';
+import { imageOfRevision, loginWait, type RevisionImage } from '#plan/cluster/services/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/cluster/services/rollout.ts';
 
 /** The result of `observeService`. */
@@ -31,6 +31,8 @@ export interface ManagedService {
   decision: RolloutDecision;
   /** What the requested revision runs; undefined until the registry has answered. */
   image: RevisionImage | undefined;
+  /** Why there is no image, if a person must act. */
+  login: Explained | undefined;
   replicas: number;
   /** Of a global service: the node of each slot. */
   slotNodes: ReadonlyMap<number, string> | undefined;
@@ -65,11 +67,13 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   const { tables, nowMs } = context.snapshot;
   const revision = revisionOfEntry(entry);
   const image = imageOfRevision(context, service, revision, found.instances);
+  const login = image ? undefined : loginWait(context, service, revision);
   const decision = decideRollout({
     service: entry,
     replicas,
     revision,
     imageDigest: image?.image_digest,
+    needsLogin: login !== undefined,
     status: tables.statuses.get(service.name),
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
@@ -89,6 +93,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     adoptions,
     decision,
     image,
+    login,
     replicas,
     slotNodes,
     update,

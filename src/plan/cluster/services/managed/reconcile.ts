@@ -21,10 +21,10 @@ import { keepUpToDate } from '#plan/cluster/services/sync-assignments.ts';
 /** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const managed = observeService(context, entry);
-  if (!managed.image) {
-    context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
-    return reportOf(managed, []);
-  }
+  const { decision, image, login } = managed;
+  if (!image && !login) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
+  // A login may take days, in which the previous revision needs its instances.
+  if (!image && (!login || decision.target.revision === decision.revision)) return reportOf(managed, []);
   const orphans = Map.groupBy(managed.parts.orphans, (orphan) => fateOf(context, orphan));
 
   const { blocked, slots } = classifySlots(managed, [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])]);

@@ -57,7 +57,8 @@ function differentImages(images: readonly RunningImage[]): ReportedCondition {
   return { type: 'image_differs', ...explain('image_differs', { images: found }) };
 }
 
-function pausedRollout({ decision, service }: ManagedService): BlockedSlot[] {
+function pausedRollout({ decision, login, service }: ManagedService): BlockedSlot[] {
+  if (login) return [login];
   const { from_revision: previous, revision, state } = decision.rollout;
   return state === 'paused' ? [explain('rollout_paused', { service: service.name, revision, previous })] : [];
 }

@@ -1,0 +1,57 @@
+// Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can name. Pure.
+// Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
+import { scopeOf, type SecretId, type SecretVersionId, stackOfScope } from '#model/secrets.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+
+const prefix = 'registry:';
+
+/** The value of a login, as JSON. */
+export interface RegistryPassword {
+  username: string;
+  password: string;
+}
+
+/** Without a stack, the login for all services. */
+export function loginId(registry: string, stack: string | undefined): SecretId {
+  return { scope: scopeOf(stack), name: prefix + registry };
+}
+
+/** The registry and the stack of a login; undefined for any other secret. */
+export function loginIn({ name, scope }: SecretId): { registry: string; stack?: string } | undefined {
+  if (!name.startsWith(prefix)) return undefined;
+  const stack = stackOfScope(scope);
+  return { registry: name.slice(prefix.length), ...(stack !== undefined && { stack }) };
+}
+
+/** Whether an image can start with this text, and a secret can have it in its name. */
+export function isRegistryHost(text: string): boolean {
+  return /^[a-zA-Z0-9][a-zA-Z0-9.-]{0,252}(:\d{1,5})?$/.test(text) && registryHostOf(`${text}/app`) === text;
+}
+
+/** Why a registry can't get this login; undefined if it can. Never quotes it. */
+export function passwordProblem({ password, username }: Partial<Record<keyof RegistryPassword, unknown>>): string | undefined {
+  if (typeof username !== 'string' || !/^[^:\p{Cc}]{1,256}$/u.test(username)) return 'the user name is empty, too long, or has a colon';
+  return typeof password === 'string' && password !== '' && password.length <= 8192 ? undefined : 'the password is empty or too long';
+}
+
+/** The logins that can hold for a service of a stack. The first that exists does. */
+export function loginsFor(registry: string, stack: string | undefined): SecretId[] {
+  return [...(stack === undefined ? [] : [loginId(registry, stack)]), loginId(registry, undefined)];
+}
+
+/** The result of `chooseLogin`. */
+export interface ChosenLogin {
+  /** Absent if the cluster has none. */
+  secret?: SecretVersionId;
+  /** For `registry login --stack`: that of the secret, else that of the service. */
+  stack?: string;
+}
+
+/** `versionOf`: the current version of a secret; undefined if it does not exist. */
+export function chooseLogin(registry: string, stack: string | undefined, versionOf: (id: SecretId) => string | undefined): ChosenLogin {
+  for (const id of loginsFor(registry, stack)) {
+    const version = versionOf(id);
+    if (version !== undefined) return { secret: { ...id, version }, ...(stack !== undefined && id.scope === stack && { stack }) };
+  }
+  return stack === undefined ? {} : { stack };
+}

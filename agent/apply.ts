@@ -25,6 +25,8 @@ import type { SecretCache } from './secrets/cache.ts';
 import type { InstanceFiles } from './secrets/instance-files.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from './sidecar/sidecar.ts';
 import type { TrustBundle } from './identity/trust-bundle.ts';
+import { internalVersion } from '#plan/node/route-secrets.ts';
+import { checkedCertificate, issueRouteCertificate } from './caddy/route-certificates.ts';
 
 export interface ApplyContext {
   interfaces: AgentInterfaces;
@@ -159,6 +161,7 @@ function otherHandlers({
   identity,
   bundle,
   mesh,
+  secretCache,
   sidecarNames,
 }: ApplyContext): Omit<Handlers<NodeAction>, UnitActions> {
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
@@ -208,6 +211,15 @@ function otherHandlers({
     },
     // After SIGTERM the sidecar would wait for a replacement.
     stop_sidecar: ({ isForShutdown, process }) => endProcess(interfaces, process, 'SIGINT', isForShutdown),
+    fetch_route_secret: async ({ id, rootsPem, secret }) => {
+      const value = await signerOf(interfaces).routeSecret(secret);
+      const checked = rootsPem === undefined ? value : await checkedCertificate(config.caddy.command, value, rootsPem);
+      secretCache.add({ ...id, version: secret.version }, checked);
+    },
+    issue_route_certificate: async ({ ca, host, id, validUntilMs }) => {
+      const { notAfterMs, value } = await issueRouteCertificate(signerOf(interfaces), host, validUntilMs);
+      secretCache.add({ ...id, version: internalVersion(notAfterMs, ca) }, value);
+    },
     start_caddy: async () => {
       const user = await interfaces.prepareCaddyUser?.();
       await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));

@@ -69,6 +69,20 @@ const notServed = async (bed: Bed): Promise<void> => {
   await bed.clock.until(async () => (await bed.node()).ingress_revision === undefined, 60_000, 'the report');
 };
 
+const secured: Step = {
+  provoke: (bed) => {
+    const https = { hosts: [{ host: route.host, tls: 'internal' }], peers: [] };
+    const secrets = [{ scope: '_', name: 'users', version: '1'.repeat(16) }];
+    return bed.put(keyOf(cluster, 'ingress', 'node-1'), { revision: 1, listen: [':443'], routes: [route], https, secrets });
+  },
+  after: async (bed) => {
+    await served(bed);
+    await bed.clock.until(() => files(bed, 'secrets').length === 2, 60_000, 'both to be saved for a boot');
+    assert.match(JSON.stringify(bed.host.caddy.config()), /BEGIN CERTIFICATE/);
+    assert.equal(bed.host.caddy.writes, 1);
+  },
+};
+
 /** Gives the app a version of a file for which it needs a signal. */
 async function giveToken(bed: Bed, digit: string): Promise<void> {
   const version = digit.repeat(16);
@@ -268,6 +282,8 @@ const steps: Record<NodeActionKind, Step> = {
     },
   },
   start_caddy: { provoke: routed, after: served },
+  fetch_route_secret: secured,
+  issue_route_certificate: secured,
   put_routes: { provoke: routed, after: served },
   stop_caddy: {
     before: async (bed) => {

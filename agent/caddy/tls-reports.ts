@@ -5,9 +5,10 @@ import type { TlsReport } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { timestamp } from '#model/time.ts';
 import { addressesOf } from '#plan/node/caddy.ts';
-import { checkAgainInMs, type HostReport, orderResults, tlsReport } from '#plan/node/certificates/tls-report.ts';
+import { checkAgainInMs, type HostReport, orderResults, shortProblem, tlsReport } from '#plan/node/certificates/tls-report.ts';
 import { secureAddress } from '#plan/node/https.ts';
-import type { CaddySnapshot } from '#plan/node/snapshot.ts';
+import { certificateProblem } from '#plan/node/route-secrets.ts';
+import type { NodeSnapshot } from '#plan/node/snapshot.ts';
 import type { Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import type { AgentInterfaces } from '#agent/interfaces.ts';
@@ -21,24 +22,23 @@ interface TlsReportsOptions extends OwnReportOptions, Pick<AgentInterfaces, 'add
 }
 
 const everyMs = 3000;
-const resolveEveryMs = 60_000;
 
 export class TlsReports implements Part {
   readonly #options: TlsReportsOptions;
   readonly #record: OwnReport<'tls-report'>;
-  #caddy: CaddySnapshot | undefined;
+  #snapshot: NodeSnapshot | undefined;
   #timer: Timer | undefined;
-  /** By host, monotonic ms. A reload of Caddy empties it. */
-  readonly #dueAtMs = new Map<string, number>();
+  /** By host, monotonic ms. A reload of Caddy replaces it, also during a check. */
+  #dueAtMs = new Map<string, number>();
 
   constructor(options: TlsReportsOptions) {
     this.#options = options;
     this.#record = new OwnReport(options, 'tls-report');
   }
 
-  follow({ snapshot: { caddy } }: PassResult): void {
-    this.#caddy = caddy;
-    if (caddy.behindSinceMs !== undefined) this.#dueAtMs.clear();
+  follow({ snapshot }: PassResult): void {
+    const { caddy } = (this.#snapshot = snapshot);
+    if (caddy.behindSinceMs !== undefined) this.#dueAtMs = new Map();
     if (!this.#options.guard()) this.#record.forget();
     if (!caddy.table?.https) return;
     const onFailure = (err: unknown): void =>
@@ -48,7 +48,7 @@ export class TlsReports implements Part {
 
   close(): void {
     this.#timer?.cancel();
-    this.#caddy = undefined;
+    this.#snapshot = undefined;
   }
 
   async #report(): Promise<void> {
@@ -61,34 +61,42 @@ export class TlsReports implements Part {
 
   async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
     const { clock, nodeId, processes } = this.#options;
-    const caddy = this.#caddy;
-    if (!caddy?.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;
+    const [snapshot, dueAtMs] = [this.#snapshot, this.#dueAtMs];
+    if (!snapshot) return undefined;
+    const { caddy } = snapshot;
+    if (!caddy.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;
     const listen = secureAddress(addressesOf(caddy.table, caddy));
     if (listen === undefined) return tlsReport(nodeId, [], true);
     const orders = orderResults(caddy.mode === 'managed' ? (await processes.output(caddyProcess)).text : '');
     const reported = new Map(before?.hosts.map((one) => [one.host, one]));
     const hosts: HostReport[] = [];
-    for (const { host } of caddy.table.https.hosts) {
-      if (!this.#caddy) return undefined;
+    for (const secured of caddy.table.https.hosts) {
+      if (!this.#snapshot) return undefined;
+      const { host, tls } = secured;
       const last = reported.get(host) ?? { host };
-      const problem = orders.has(host) ? orders.get(host) : last.problem;
-      const isDue = problem !== last.problem || clock.monotonic() >= (this.#dueAtMs.get(host) ?? 0);
-      hosts.push(isDue ? await this.#check(listen, last, problem) : last);
+      const isOrdered = tls === 'acme';
+      const problem = isOrdered
+        ? orders.has(host)
+          ? orders.get(host)
+          : last.problem
+        : shortProblem(certificateProblem(snapshot, secured));
+      const isDue = problem !== last.problem || clock.monotonic() >= (dueAtMs.get(host) ?? 0);
+      const next = isDue ? await this.#check(listen, last, problem, isOrdered) : last;
+      if (isDue) dueAtMs.set(host, clock.monotonic() + checkAgainInMs(next, clock.now()));
+      hosts.push(next);
     }
     return tlsReport(nodeId, hosts, false);
   }
 
-  async #check(listen: string, last: HostReport, failure: string | undefined): Promise<HostReport> {
-    const { clock, hosts } = this.#options;
+  async #check(listen: string, last: HostReport, failure: string | undefined, isOrdered: boolean): Promise<HostReport> {
     const { host } = last;
-    const expiry = await hosts.expiry(listen, host);
+    const expiry = await this.#options.hosts.expiry(listen, host);
     const expiresAt = expiry === undefined ? last.expires_at : expiry === 'none' ? undefined : timestamp(expiry);
     // The line about the success may have left the end of the log.
-    const problem = failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '') ? undefined : failure;
-    const addresses = problem === undefined ? undefined : await this.#otherAddresses(host);
-    const next = { host, ...(expiresAt && { expires_at: expiresAt }), ...(problem && { problem }), ...(addresses && { addresses }) };
-    this.#dueAtMs.set(host, clock.monotonic() + (problem === undefined ? checkAgainInMs(next, clock.now()) : resolveEveryMs));
-    return next;
+    const isRenewed = isOrdered && failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '');
+    const problem = isRenewed ? undefined : failure;
+    const addresses = isOrdered && problem !== undefined ? await this.#otherAddresses(host) : undefined;
+    return { host, ...(expiresAt && { expires_at: expiresAt }), ...(problem && { problem }), ...(addresses && { addresses }) };
   }
 
   async #otherAddresses(host: string): Promise<string[] | undefined> {

@@ -25,6 +25,8 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
     reportRefusals: () => Promise.resolve(),
     neededImages: () => Promise.resolve([]),
     secrets: () => Promise.resolve([]),
+    routeSecret: () => assert.fail(),
+    routeCertificate: () => assert.fail(),
     sign: ({ csrPem }) => {
       const leaf = issueLeaf(issuing, { identity, publicKey: readCsr(csrPem).publicKey, now: nowMs + aheadMs });
       return Promise.resolve({ certPem: leaf.certPem, chainPem: issuing.certPem, bundlePem: root.certPem });

@@ -41,6 +41,8 @@ import type { Machine, Observer } from './observe.ts';
 import { ownPortsOf } from './own-ports.ts';
 import type { Revocations } from '#agent/identity/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/sidecar/sidecar.ts';
+import { secretKey } from '#model/secrets.ts';
+import { usedRouteSecrets } from '#plan/node/route-secrets.ts';
 
 const takenAfterMs = 10_000;
 
@@ -294,7 +296,11 @@ export class SnapshotMaker {
     const pending = reading.desired.table !== undefined && config.caddy.mode !== 'off' && !machine.caddy.known;
     this.#caddyPendingSinceMs = pending ? (this.#caddyPendingSinceMs ?? interfaces.clock.monotonic()) : undefined;
     const pendingSince = this.#caddyPendingSinceMs === undefined ? {} : { pendingSinceMs: this.#caddyPendingSinceMs };
+    const { secretCache } = this.#context;
+    const needs = { mode: config.caddy.mode, table: reading.desired.table };
+    const used = usedRouteSecrets({ caddy: needs, nowMs: interfaces.clock.now(), secrets: { cached: secretCache.list() } });
     const caddy: CaddySnapshot = {
+      secrets: new Map(used.map((id) => [secretKey(id), secretCache.get(id).toString()])),
       ...pendingSince,
       mode: config.caddy.mode,
       listen: config.caddy.listen,

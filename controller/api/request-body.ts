@@ -15,6 +15,7 @@ import {
   type PublicKeyRequest,
   type PushReport,
   type RefusalsReport,
+  type RouteSecretRequest,
   type SecretsRequest,
   type VolumeReport,
 } from '#api/protocol.ts';
@@ -121,7 +122,7 @@ export function readLoginRequest(body: Buffer): LoginRequest {
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {
-  action: text(16, /^(version|create|set|read|delete)$/),
+  action: text(16, /^(version|create|set|read|delete|root)$/),
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
@@ -132,8 +133,15 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
 export function readSecretsRequest(body: Buffer): SecretsRequest | PublicKeyRequest {
   const fields = parse(body);
   if (fields['action'] === 'public-key') return { action: 'public-key' };
-  const needsValue = fields['action'] !== 'read' && fields['action'] !== 'delete';
+  const needsValue = !['read', 'delete', 'root'].includes(String(fields['action']));
   return check(fields, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
+}
+
+export function readRouteSecretRequest(body: Buffer): RouteSecretRequest {
+  const fields = parse(body);
+  const { name: secret, scope, version } = secretFields;
+  const checks = 'host' in fields ? { host: text(253), csr_pem: pem } : { scope, name: secret, version };
+  return check(fields, checks, Object.keys(checks)) as RouteSecretRequest;
 }
 
 const isBoolean: Check = (value) => typeof value === 'boolean';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -30,6 +30,7 @@ import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from './server.ts';
+import { createCsr } from '#pki/x509/csr.ts';
 
 const clusterId = 'demo';
 const store = new MemoryStore(systemClock).client('controller');
@@ -171,4 +172,33 @@ test("a node gets a login only for the image of an instance that is assigned to 
   assert.deepEqual([(await ask('node-2')).status, (await ask('node-1', other)).status], [403, 403]);
   await store.transact([], [{ type: 'delete', key }]);
   assert.equal((await ask('node-1')).status, 403);
+});
+
+test('a node gets only the secrets and the internal certificates that its table names', async () => {
+  const id = { scope: 'shop', name: 'cert' };
+  const [old, current] = await as('deployer', async (secrets) => [
+    await secrets.put({ ...id, value: Buffer.from('old') }),
+    await secrets.put({ ...id, value: Buffer.from('current') }),
+  ]);
+  const secret = { ...id, version: current?.version };
+  const hosts = [
+    { host: 'wiki.internal', tls: 'internal' },
+    { host: 'shop.org', tls: 'acme' },
+  ];
+  for (const node of ['edge', 'lost'])
+    await put(keyOf(clusterId, 'ingress', node), { revision: 1, listen: [], routes: [], https: { hosts, peers: [] }, secrets: [secret] });
+  for (const node of ['edge', 'worker']) await put(keyOf(clusterId, 'liveness', node), {});
+  const ask = (node: string, body: object) => fetchAs(node, body, paths.routeSecrets);
+  const valueOf = async (body: object) => Buffer.from(String((await ask('edge', body)).fields['value']), 'base64');
+  const internal = { host: 'wiki.internal', csr_pem: createCsr(generateKey().privateKey) };
+  assert.equal(String(await valueOf(secret)), 'current');
+  const issued = new X509Certificate(await valueOf(internal));
+  assert.deepEqual([issued.subjectAltName, issued.ca], ['DNS:wiki.internal', false]);
+  assert.ok(issued.verify(new X509Certificate(await as('viewer', (secrets) => secrets.internalRoot())).publicKey));
+  const refused = [
+    ...['worker', 'lost'].flatMap((node) => [ask(node, secret), ask(node, internal)]),
+    ask('edge', { ...secret, version: old?.version }),
+    ask('edge', { ...internal, host: 'shop.org' }),
+  ];
+  for (const { status } of await Promise.all(refused)) assert.equal(status, 403);
 });

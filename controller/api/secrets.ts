@@ -1,5 +1,5 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
-// Guarantees: a node gets exactly the versions that one of its assignments names, as the store itself has it now, and the login
+// Guarantees: a node gets exactly the versions that one of its assignments or its routes names, as the store itself has it now, and the login
 // for its image. A person's reads, changes and refused requests are audited.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ClientGate } from '#api/clients/gate.ts';
@@ -9,6 +9,8 @@ import {
   paths,
   type PublicKeyRequest,
   type LoginRequest,
+  type RouteSecretAnswer,
+  type RouteSecretRequest,
   secretMessageBytes,
   type SecretsAnswer,
   type SecretsRequest,
@@ -18,7 +20,7 @@ import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Assignment, ClientCertificate } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { secretTitle } from '#model/secrets.ts';
+import { internalCa, secretTitle } from '#model/secrets.ts';
 import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
@@ -32,6 +34,10 @@ import { checkLogin } from './registry-logins.ts';
 import type { RelayOptions } from './relay.ts';
 import { readBody, readKeyRequest, readSecretsRequest } from './request-body.ts';
 import { denied } from './sign.ts';
+import type { Authority } from '#pki/ca/issue.ts';
+import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
+import { readCsr } from '#pki/x509/csr.ts';
+import { sameJson } from '#model/json.ts';
 
 export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
   store: Store;
@@ -102,6 +108,30 @@ export class SecretsApi {
     throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
   }
 
+  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
+    const { clock, clusterId, store, vault } = this.#options;
+    const read = async (kind: 'ingress' | 'liveness') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
+    // The table of a node without a lease is not updated.
+    const [isAlive, kv] = await Promise.all([read('liveness'), read('ingress')]);
+    const parsed = isAlive && kv && parseEntry(clusterId, kv);
+    const table = parsed?.ok && parsed.kind === 'ingress' ? parsed.entry.record : undefined;
+    if (!('host' in asked)) {
+      if (!table?.secrets?.some((one) => sameJson(one, asked))) throw denied(`no route of the node ${nodeId} uses this version`);
+      return { value: (await vault.value(asked)).toString('base64') };
+    }
+    const { csr_pem: csr, host } = asked;
+    if (!table?.https?.hosts.some((one) => one.host === host && one.tls === 'internal'))
+      throw denied(`the node ${nodeId} has no such host with tls internal`);
+    const certificate = issueForRoute(await this.#internalCa(), { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
+    return { value: Buffer.from(certificate).toString('base64') };
+  }
+
+  async #internalCa(): Promise<Authority> {
+    const { clock, clusterId, vault } = this.#options;
+    return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
+  }
+
   close(): void {
     this.#gate.close();
   }
@@ -110,6 +140,7 @@ export class SecretsApi {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
+    if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const refusal = secretRefusal(role, content, action !== 'read' && action !== 'version');
     if (refusal !== undefined) {

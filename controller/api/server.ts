@@ -22,6 +22,7 @@ import {
   type InstanceSecretsRequest,
   type LoginRequest,
   paths,
+  type RouteSecretRequest,
 } from '#api/protocol.ts';
 import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
@@ -44,6 +45,7 @@ import {
   readLoginRequest,
   readPushReport,
   readRefusals,
+  readRouteSecretRequest,
   readVolumeReport,
 } from './request-body.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
@@ -311,6 +313,7 @@ class Handler {
       paths.instanceSecrets,
       paths.login,
       paths.pushes,
+      paths.routeSecrets,
       paths.volumes,
     ];
     if (!routes.some((path) => route === `POST ${path}`)) return unknownRoute;
@@ -320,6 +323,7 @@ class Handler {
     if (route === `POST ${paths.debug}`) return this.#debugged(caller, body);
     if (route === `POST ${paths.instanceSecrets}`) return this.#secrets(caller, readInstanceSecretsRequest(body), log);
     if (route === `POST ${paths.login}`) return this.#secrets(caller, readLoginRequest(body), log);
+    if (route === `POST ${paths.routeSecrets}`) return this.#secrets(caller, readRouteSecretRequest(body), log);
     if (route === `POST ${paths.pushes}`) return this.#pushed(caller, body);
     if (route === `POST ${paths.volumes}`) return this.#volumeDeleted(caller, body);
     return route === `POST ${paths.certificates}` ? this.#certificate(caller, body, log) : this.#refused(caller, body);
@@ -371,10 +375,13 @@ class Handler {
     return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
   }
 
-  /** The node learns the cause of a failure, as people read it in the reason of its instance. */
-  async #secrets({ nodeId, spiffeId: actor }: Caller, asked: InstanceSecretsRequest | LoginRequest, log: Log): Promise<Answer> {
+  /** The node learns the cause of a failure, as people read it in the reason of its instance or route. */
+  async #secrets({ nodeId, spiffeId: actor }: Caller, asked: InstanceSecretsRequest | LoginRequest | RouteSecretRequest, log: Log): Promise<Answer> {
     const { refusals, secrets } = this.#options;
-    const read = (): Promise<object> => ('registry' in asked ? secrets.loginOf(nodeId, asked) : secrets.ofInstance(nodeId, asked));
+    const read = (): Promise<object> => {
+      if (!('service' in asked)) return secrets.ofRoute(nodeId, asked);
+      return 'registry' in asked ? secrets.loginOf(nodeId, asked) : secrets.ofInstance(nodeId, asked);
+    };
     if (this.#fetched.fail(nodeId) === 'limited') return limited;
     try {
       return { status: 200, body: await queued(this.#certificates, read) };
@@ -383,7 +390,7 @@ class Handler {
       if (error.code === 'internal') throw error;
       const isDenied = error.code === 'api_denied';
       if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
-      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance');
+      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance or a route');
       return { status: isDenied ? 403 : 503, body: { code: error.code, message: error.describe(), next: error.next } };
     }
   }

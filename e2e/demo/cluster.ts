@@ -1,5 +1,6 @@
 // The demo on three nodes, as in production: three etcd members, Docker and Caddy, including the loss of a node.
 // Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running until Ctrl-C.
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
 import { labelledContainers } from '#e2e/harness/containers.ts';
@@ -74,6 +75,22 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
   await must(cluster, ['delete', 'service', 'private', '--wait']);
 }
 
+async function showHttps(cluster: Cluster): Promise<void> {
+  heading('Serve a private name over HTTPS, with a certificate from the internal CA');
+  const [host, ip] = ['api.demo.internal', cluster.agents[0]?.ip];
+  const service = await cluster.ctlJson<{ routes: object[] }>(['get', 'service', 'apigateway']);
+  const routes = [...service.routes, { host, tls: 'internal' }];
+  await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify({ ...service, kind: 'Service', routes }));
+  const root = join(cluster.dir, 'tls-root.pem');
+  writeFileSync(root, await must(cluster, ['tls', 'root']));
+  const args = ['-sS', '--fail', '--cacert', root, '--resolve', `${host}:443:${ip}`, `https://${host}/`];
+  say(`   curl ${args.join(' ')}`);
+  const answer = await waitFor('an answer over HTTPS', async () => JSON.parse((await run('curl', args)).stdout) as Answer);
+  check(answer.service === 'apigateway', 'curl trusts the certificate, with the root that photoncloud-ctl tls root prints');
+  await waitFor('the report of the certificate', async () => (await cluster.ctl(['tls', 'list'])).stdout.includes(' valid '));
+  say(await must(cluster, ['tls', 'list']));
+}
+
 async function loseNode(cluster: Cluster): Promise<void> {
   heading('A node fails: its instances move to other nodes');
   const victim = cluster.agents.find((agent) => agent.nodeId === 'node-3');
@@ -127,6 +144,7 @@ async function show(cluster: Cluster, docker: DockerEngineHandle): Promise<void>
   await allowCalls(stage);
   await showCall(stage);
   await runPrivateImage(cluster, docker);
+  await showHttps(cluster);
   await loseNode(cluster);
   await scaleAndUpdate(stage);
   if (process.stdout.isTTY) {
@@ -157,7 +175,7 @@ async function main(): Promise<number> {
     const startSecured = async (files: string): Promise<void> => {
       if (docker && net) etcd = await startMembers(docker, net, files);
     };
-    cluster = await startCluster({ name: 'demo', nodes: 3, timings, docker, endpoints: securedEndpoints(net), startSecured });
+    cluster = await startCluster({ name: 'demo', nodes: 3, https: true, timings, docker, endpoints: securedEndpoints(net), startSecured });
     await show(cluster, docker);
   } catch (error) {
     failed = error instanceof Error ? error : new Error(String(error));

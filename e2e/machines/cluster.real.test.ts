@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { servedSerial } from '#e2e/scenarios/apps/https.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
@@ -23,10 +24,17 @@ after(() => cluster?.stop());
 const routeAnswers = (): Promise<boolean> =>
   waitFor('the route', async () => (await call({ host: cluster.first.ip, port: 80 }, 'web.example', '/healthz')).body === 'ok\n');
 
-test("a deployer's container is served by its route", async () => {
-  await deployer.apply([serviceOf('web', { routes: [{ host: 'web.example' }] }, { image: busyboxImage })]);
+async function secureRouteAnswers(): Promise<void> {
+  const root = async (): Promise<string> => (await deployer.ctl(['tls', 'root'])).stdout;
+  await waitFor('the route with HTTPS', async () => servedSerial(cluster.first.ip, 'web.internal', await root(), '/healthz'));
+}
+
+test("a deployer's container is served by its routes, also over HTTPS without a setting", async () => {
+  const routes = [{ host: 'web.example' }, { host: 'web.internal', tls: 'internal' }];
+  await deployer.apply([serviceOf('web', { routes }, { image: busyboxImage })]);
   await readyInstances(cluster, 'web', 1);
   await routeAnswers();
+  await secureRouteAnswers();
 });
 
 test('a deployer has neither the rights of an operator nor those of root', async () => {
@@ -87,4 +95,5 @@ test('after a reboot and after a power cut, the units start the cluster and its 
   await cluster.first.cutPower();
   await cluster.first.boot();
   await routeAnswers();
+  await secureRouteAnswers();
 });

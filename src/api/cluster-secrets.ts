@@ -1,7 +1,7 @@
 // Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/errors.ts';
-import { largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
+import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './clients/person.ts';
@@ -60,6 +60,11 @@ export class ClusterSecrets {
   async publicKey(): Promise<string> {
     const [{ public_key: key = '' } = {}] = await this.#ask({ action: 'public-key' });
     return key;
+  }
+
+  async internalRoot(): Promise<string> {
+    const [{ value = '' } = {}] = await this.#ask({ action: 'root', ...internalCa });
+    return value;
   }
 
   close(): Promise<void> {

@@ -11,6 +11,7 @@
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
+//   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
 //   POST /v1/secrets        SecretsRequest or PublicKeyRequest; with a person's certificate → 200 SecretsAnswer
 //   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
@@ -29,6 +30,7 @@ export const paths = {
   pushes: '/v1/pushes',
   instanceSecrets: '/v1/instance-secrets',
   login: '/v1/registry-login',
+  routeSecrets: '/v1/route-secrets',
   secrets: '/v1/secrets',
   masterKey: '/v1/master-key',
   keyOfPeer: '/v1/peer-key',
@@ -150,9 +152,17 @@ export interface LoginRequest extends InstanceSecretsRequest {
   registry: string;
 }
 
-/** What a person asks about one secret. `version` only computes the version of `value`, which is in base64. */
+/** A version in the table of the calling node, or a certificate of the internal CA for one of its hosts. */
+export type RouteSecretRequest = { scope: string; name: string; version: string } | { host: string; csr_pem: string };
+
+/** The secret or the certificate, in base64. */
+export interface RouteSecretAnswer {
+  value: string;
+}
+
+/** What a person asks about one secret. `root` gives the certificate of the internal CA. `version` only computes the version of `value`, which is in base64. */
 export interface SecretsRequest {
-  action: 'version' | 'create' | 'set' | 'read' | 'delete';
+  action: 'version' | 'create' | 'set' | 'read' | 'delete' | 'root';
   scope: string;
   name: string;
   value?: string;

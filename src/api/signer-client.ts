@@ -23,6 +23,8 @@ import {
   secretMessageBytes,
   type RefusalsReport,
   type PushReport,
+  type RouteSecretAnswer,
+  type RouteSecretRequest,
   type VolumeReport,
 } from './protocol.ts';
 import { identityOn, type SpiffeIdentity } from '#pki/spiffe.ts';
@@ -64,6 +66,8 @@ export function createSigner(options: SignerOptions): Signer {
       const body: RefusalsReport = { refusals: [...refusals] };
       return ask(options, paths.refusals, body, checkAccepted);
     },
+    routeSecret: (id) => askForRoute(options, id),
+    routeCertificate: async (host, csrPem) => (await askForRoute(options, { host, csr_pem: csrPem })).toString(),
     neededImages: (images) => {
       const body: ImagesRequest = { images: [...images] };
       return ask(options, paths.images, body, readNeededImages);
@@ -92,6 +96,14 @@ function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer[
   if (answer.status === 200 && Array.isArray(secrets)) return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
   const { code, message } = refusalOf(api, answer);
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
+}
+
+function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {
+  return ask({ ...options, largestAnswer: secretMessageBytes }, paths.routeSecrets, body, (api, answer) => {
+    const { value } = answer.fields as Partial<RouteSecretAnswer>;
+    if (answer.status !== 200 || typeof value !== 'string') throw refusalOf(api, answer);
+    return Buffer.from(value, 'base64');
+  });
 }
 
 /** Resolves when the deletion of a volume is in the audit. */

@@ -91,6 +91,27 @@ export type HostAccess = string[];
  */
 export type Hostname = string;
 /**
+ * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_scope".
+ */
+export type SecretScope = string;
+/**
+ * A secret of the service's stack; without a stack, a secret without one.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_secret".
+ */
+export type RouteSecret = string;
+/**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "secret_version".
+ */
+export type SecretVersion = string;
+/**
  * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -136,13 +157,6 @@ export type RoutePage = string;
  * via the `definition` "listening_ports".
  */
 export type ListeningPorts = Port[];
-/**
- * Version of a secret: a keyed hash of its scope, name and value.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_version".
- */
-export type SecretVersion = string;
 /**
  * The versions that its app has of the files of `run.secrets` that change without a restart. Observed by the agent.
  *
@@ -191,13 +205,6 @@ export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_pr
  * via the `definition` "timestamp".
  */
 export type Timestamp = string;
-/**
- * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_scope".
- */
-export type SecretScope = string;
 /**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
@@ -1780,7 +1787,14 @@ export interface IngressTable {
       /**
        * Where its certificate comes from.
        */
-      tls: 'acme';
+      tls: 'acme' | 'internal' | 'secret';
+      /**
+       * For `secret`.
+       */
+      secret?: {
+        scope: SecretScope;
+        name: RouteSecret;
+      };
     }[];
     /**
      * The other ingress nodes, which get the ACME challenges that this node does not know.
@@ -1789,7 +1803,23 @@ export interface IngressTable {
      */
     peers: Ip[];
     acme?: Acme;
+    /**
+     * Version of the internal CA. After a change, the node replaces its certificates.
+     */
+    internal_ca?: string;
   };
+  /**
+   * The secrets of the routes. The node gets exactly these versions.
+   *
+   * @maxItems 100000
+   *
+   * Items: One version.
+   */
+  secrets?: {
+    scope: SecretScope;
+    name: RouteSecret;
+    version: SecretVersion;
+  }[];
   /**
    * Routes, the most specific first.
    *
@@ -3465,9 +3495,13 @@ export interface Service {
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
-     * Where the certificate of the host comes from. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
+     * Where the certificate of the host comes from. `internal`: from the CA that `tls root` prints. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
      */
-    tls?: 'acme' | 'off';
+    tls?: 'acme' | 'internal' | 'secret' | 'off';
+    /**
+     * A secret of the service's stack; without a stack, a secret without one.
+     */
+    tls_secret?: string;
   }[];
   /**
    * Services called through fixed local ports.

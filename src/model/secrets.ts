@@ -20,6 +20,8 @@ export const largestSecretBytes = 500 * 1024;
 
 /** The scope of the cluster's own keys, which no person reads or writes. */
 export const clusterScope = '_cluster';
+/** The CA for routes with `tls: internal`. */
+export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
 const withoutStack = '_';
 
 /** The scope whose secrets the services of a stack, or those without one, can use. */

@@ -55,7 +55,7 @@ export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
-export { listHostCertificates } from './tls.ts';
+export { listHostCertificates, readInternalRoot } from './tls.ts';
 
 // The master key
 export { rotateKey, splitNewKey, unsealKey } from './secrets/master-key.ts';

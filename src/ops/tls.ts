@@ -2,6 +2,7 @@
 import { type HostCertificate, hostCertificates } from '#plan/why/https.ts';
 import type { OpContext } from './context.ts';
 import { checkExists, listKind } from './records/read.ts';
+import { type SecretsContext, withSecrets } from './secrets/context.ts';
 
 /** Each host with HTTPS on each ingress node. */
 export async function listHostCertificates(context: OpContext): Promise<HostCertificate[]> {
@@ -9,4 +10,10 @@ export async function listHostCertificates(context: OpContext): Promise<HostCert
   const rows = hostCertificates(lists.flat(), context.clock.now());
   if (rows.length === 0) await checkExists(context);
   return rows;
+}
+
+/** The root that clients of routes with `tls: internal` must trust. Throws as `Secrets`. */
+export async function readInternalRoot(context: SecretsContext): Promise<{ root_pem: string }> {
+  await checkExists(context);
+  return { root_pem: await withSecrets(context, (secrets) => secrets.internalRoot()) };
 }

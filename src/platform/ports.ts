@@ -451,6 +451,10 @@ export interface Signer {
   neededImages(images: readonly string[]): Promise<string[]>;
   /** The versions that the assignment of an instance on this node names now. */
   secrets(service: string, instanceId: string): Promise<{ name: string; version: string; value: Buffer }[]>;
+  /** A version that this node's table of routes names now. */
+  routeSecret(id: { scope: string; name: string; version: string }): Promise<Buffer>;
+  /** Signs the key of `csrPem` with the internal CA, for a host with `tls: internal` in that table. */
+  routeCertificate(host: string, csrPem: string): Promise<string>;
 }
 
 /** What the cluster has for the registry of one service's image. Without `login`, the machine's Docker configuration counts. */

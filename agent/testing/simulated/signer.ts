@@ -5,6 +5,7 @@ import { PhotonError } from '#model/errors.ts';
 import { type Authorities, createAuthorities } from '#pki/ca/authority.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
+import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { identityOn } from '#pki/spiffe.ts';
 import type { Refusal } from '#plan/security/refusal-counts.ts';
 import type { Life } from './gate.ts';
@@ -60,6 +61,12 @@ export class SimulatedAuthority {
       reportRefusals: (refusals) =>
         host.gate.pass(life, 'signer.reportRefusals', 'api_unreachable', () => void this.reported.push(...refusals)),
       secrets: () => host.gate.pass(life, 'signer.secrets', 'api_unreachable', () => [...this.secrets]),
+      routeSecret: ({ version }) => host.gate.pass(life, 'signer.routeSecret', 'api_unreachable', () => Buffer.from(version)),
+      routeCertificate: (name, csrPem) =>
+        host.gate.pass(life, 'signer.routeCertificate', 'api_unreachable', () => {
+          const now = host.clock.now();
+          return issueForRoute(readRouteCa(createRouteCa(clusterId, now)), { host: name, publicKey: readCsr(csrPem).publicKey, now });
+        }),
       neededImages: (images) =>
         host.gate.pass(life, 'signer.neededImages', 'api_unreachable', () => images.filter((image) => this.neededImages.has(image))),
     };

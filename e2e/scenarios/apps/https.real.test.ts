@@ -4,9 +4,20 @@ import { after, before, test } from 'node:test';
 import type { Explanation } from '#plan/why/parts.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { call, eventually } from '#e2e/scenarios/support.ts';
+import { apply, call, eventually } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 import { type Front, servedSerial, startFront } from './https.ts';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import type { Run } from '#model/generated.ts';
+import type { HostCertificate } from '#plan/why/https.ts';
+import { run } from '#e2e/harness/cluster.ts';
+import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
+import { commandOf } from '#e2e/harness/programs.ts';
+import { processesNaming } from '#e2e/harness/scratch.ts';
+import { writePrivateKey } from '#pki/x509/keys.ts';
 
 let front: Front;
 
@@ -70,6 +81,120 @@ test('after a failed order the host stays on HTTP, and why has the reason of the
   assert.match(await why('localhost'), worded(/resolves to .*127\.0\.0\.1.*, not to an ingress node/));
   const reason = worded(/urn:ietf:params:acme:error:unauthorized.*503/);
   await eventually(cluster, "the CA's reason", async () => reason.test(await why('blocked.example on node-2')));
+});
+
+async function ctl(args: string[], input?: string): Promise<string> {
+  const out = await front.cluster.ctl(args, input);
+  assert.equal(out.code, 0, `${out.stdout}${out.stderr}`);
+  return out.stdout;
+}
+
+const setSecret = (name: string, value: string) => ctl(['secret', 'set', name, '--from-file', '-'], value);
+
+/** The serial numbers on all nodes, once each presents a certificate that `isExpected` accepts. */
+function serialsOf(host: string, ca: string, isExpected = (_serial: string): boolean => true): Promise<string[]> {
+  const { cluster } = front;
+  return eventually(cluster, `the certificate of ${host}`, async () => {
+    const serials = await Promise.all(cluster.agents.map(({ ip }) => servedSerial(ip, host, ca)));
+    return serials.every(isExpected) ? serials : undefined;
+  });
+}
+
+async function problemOf(host: string, expected: RegExp): Promise<void> {
+  await eventually(front.cluster, `${expected.source} on all nodes`, async () => {
+    const rows = (await front.cluster.ctlJson<HostCertificate[]>(['tls', 'list'])).filter((row) => row.host === host);
+    return rows.every(({ problems }) => expected.test(String(problems[0]?.details?.['problem'])));
+  });
+}
+
+test('with tls internal, each node gets its own certificate from the CA that tls root prints', async () => {
+  const internal = ['wiki.internal', '*.wiki.internal'].map((host) => ({ host, tls: 'internal' }));
+  await deploy('lost', { routes: [...internal, { host: 'plain.wiki.internal', tls: 'off' }] });
+  const root = await ctl(['tls', 'root']);
+  for (const host of ['wiki.internal', 'a.wiki.internal']) {
+    assert.equal(new Set(await serialsOf(host, root)).size, 3);
+    assert.equal((await call(plain(0), host)).status, 308);
+  }
+  assert.equal((await call(plain(0), 'plain.wiki.internal')).status, 200);
+  await front.reaches('*.wiki.internal', 'valid');
+  assert.ok(
+    !readFileSync(join(first(front.cluster.agents).dataDir, 'identity/bundle.pem'), 'utf8').includes(root),
+    'the mesh does not trust it',
+  );
+});
+
+/** The example, with the test's ACME server, a script as its DNS provider, and the operator's credentials. */
+async function applyLegoJob(): Promise<void> {
+  const { acme, cluster } = front;
+  const bin = join(cluster.dir, 'bin');
+  mkdirSync(bin, { mode: 0o755 });
+  const script = (name: string, text: string): void => writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  script('photoncloud-ctl', `exec ${commandOf('ctl').join(' ')} "$@"`);
+  script('dns', `[ "$1" != present ] || curl -fsS -d "{\\"host\\":\\"$2\\",\\"value\\":\\"$3\\"}" ${acme.dns.api}/set-txt`);
+  writeFileSync(join(bin, 'roots.pem'), acme.ownRoot, { mode: 0o644 });
+  const job = parse(
+    readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8').replaceAll(
+      'name: prod',
+      `name: ${cluster.clusterId}`,
+    ),
+  ) as { run: Run; schedule?: object };
+  for (const { name } of job.run.secrets ?? []) {
+    const file = join(cluster.dir, name === 'config.toml' ? 'ctl.toml' : name);
+    await setSecret(name, existsSync(file) ? readFileSync(file, 'utf8') : 'unused');
+  }
+  delete job.schedule;
+  job.run.env = {
+    DOMAIN: 'wild.example',
+    LEGO_FLAGS: `--email a@wild.example --server ${acme.directory} --dns exec --dns.resolvers ${acme.dns.address} --dns.disable-cp`,
+    LEGO_CA_CERTIFICATES: join(bin, 'roots.pem'),
+    EXEC_PATH: join(bin, 'dns'),
+    PATH: `${bin}:/usr/bin:/bin`,
+  };
+  await apply(cluster, job);
+}
+
+test('the example job keeps a wildcard certificate in a secret, and each version takes effect without a restart', async () => {
+  const { acme, cluster } = front;
+  const routes = [{ host: '*.wild.example', tls: 'secret', tls_secret: 'wildcard' }];
+  assert.equal((await front.deploy('lost', { routes })).code, 2, 'a missing secret is refused');
+  await applyLegoJob();
+  const renew = async (): Promise<string> => {
+    const { code } = await cluster.ctl(['job', 'run', 'wildcard-certificate']);
+    assert.equal(code, 0, code === 0 ? '' : await ctl(['job', 'logs', 'wildcard-certificate']));
+    return ctl(['secret', 'show', 'wildcard']);
+  };
+  const served = (pem: string) => serialsOf('a.wild.example', acme.root, (serial) => serial === new X509Certificate(pem).serialNumber);
+  const caddies = () => cluster.agents.map(({ dataDir }) => processesNaming(join(dataDir, 'caddy')));
+  const before = caddies();
+  const firstPem = await renew();
+  await deploy('lost', { routes });
+  await served(firstPem);
+  const pem = await renew();
+  assert.notEqual(pem, firstPem);
+  await served(pem);
+  assert.deepEqual(caddies(), before);
+  assert.equal((await cluster.ctl(['secret', 'delete', 'wildcard'])).code, 4, 'it is in use');
+  const key = writePrivateKey(createPrivateKey(pem)).split('\n')[2] ?? '';
+  const found = await run('grep', ['-rlF', '--devices=skip', '-f', '-', cluster.dir], {
+    input: `${key}\n${pem.trim().split('\n').at(-3)}\n`,
+  });
+  assert.equal(found.stdout, '', 'no file has the key');
+});
+
+test('a certificate that Caddy cannot load, or that names another host, changes no other route', async (t) => {
+  const { acme } = front;
+  const openssl = new OpensslWorkshop();
+  t.after(() => openssl.close());
+  const setCertificate = (key: string, names: string) => {
+    const { certPem, keyPem } = openssl.certificate(undefined, { key, extensions: [`subjectAltName = ${names}`] });
+    return setSecret('wildcard', certPem + keyPem);
+  };
+  await setCertificate('secp256k1', 'DNS:*.wild.example');
+  await problemOf('*.wild.example', /Caddy cannot load it/);
+  await serialsOf('a.wild.example', acme.root);
+  await setCertificate('prime256v1', 'DNS:*.wild.example, DNS:shop.example');
+  await problemOf('*.wild.example', /also names shop\.example/);
+  await serialsOf('shop.example', acme.root);
 });
 
 test('if a second service uses the same host, apply --wait fails and the first service keeps its route', async () => {

@@ -75,9 +75,9 @@ async function askWrongNode({ agents }: Cluster, host: string, path: string): Pr
 }
 
 /** One HTTPS request on a new connection, which trusts only `ca`. Returns the serial number of the certificate. */
-export function servedSerial(address: string, host: string, ca: string): Promise<string> {
+export function servedSerial(address: string, host: string, ca: string, path = '/'): Promise<string> {
   return new Promise((resolve, reject) => {
-    const options = { host: address, port: 443, servername: host, headers: { host }, ca, agent: false, timeout: patienceMs };
+    const options = { host: address, port: 443, path, servername: host, headers: { host }, ca, agent: false, timeout: patienceMs };
     const sent = request(options, (answer) => {
       if (answer.statusCode === 200) resolve((answer.socket as TLSSocket).getPeerCertificate().serialNumber);
       else reject(new Error(`${host} at ${address} answered ${answer.statusCode}`));

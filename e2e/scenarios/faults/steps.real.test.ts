@@ -87,6 +87,8 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   write_resolv_conf: 'simulated',
   // Need a service with secrets: e2e/scenarios/apps/secrets.real.test.ts.
   fetch_secrets: 'simulated',
+  fetch_route_secret: 'simulated',
+  issue_route_certificate: 'simulated',
   write_secrets: 'simulated',
   signal_unit: 'simulated',
   remove_secrets: 'simulated',

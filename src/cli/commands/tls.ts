@@ -1,7 +1,7 @@
-// tls list: shows the certificates of routes.
+// tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { listHostCertificates } from '#ops/tls.ts';
+import { listHostCertificates, readInternalRoot } from '#ops/tls.ts';
 import type { HostCertificate } from '#plan/why/https.ts';
 import type { Action } from '#cli/command.ts';
 import { untilOf } from '#cli/output/columns.ts';
@@ -20,6 +20,15 @@ export function addTlsCommands(program: Command, action: Action): void {
           const cells = rows.map((row) => cellsOf(row, clock.now()));
           terminal.out(renderTable(['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'], cells, terminal.colour));
         });
+        return exitCodes.done;
+      }),
+    );
+  tls
+    .command('root')
+    .description('print the root certificate for routes with tls: internal')
+    .action(
+      action(async (context) => {
+        printResult(context, await readInternalRoot(context), ({ root_pem: pem }) => context.terminal.out(pem));
         return exitCodes.done;
       }),
     );

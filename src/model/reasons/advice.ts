@@ -222,6 +222,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   https_pending: (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
   https_failed:
     'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',
+  https_unusable: 'fix that; the node retries by itself, and keeps a previous certificate until then',
   https_expired: (about) => `renew it: ${nodeLogs(about)} shows why the node has no newer one`,
   host_elsewhere: 'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
   sidecar_down: (about) => `read the sidecar's log: ${nodeLogs(about)}`,

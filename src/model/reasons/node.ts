@@ -88,6 +88,7 @@ export const nodeReasons = {
   caddy_too_old: row({}, () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it'),
   https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
   https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),
+  https_unusable: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `${host} lacks its current certificate: ${problem}`),
   https_expired: row({ host: 'text', expired_at: 'text' }, ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`),
   host_elsewhere: row({ host: 'text', addresses: 'texts' }, ({ host, addresses }) =>
     addresses.length === 0 ? `${host} does not resolve` : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,

@@ -404,12 +404,16 @@ function checkRoutes(service: Service, refuse: Refuse): void {
 }
 
 function checkTls({ routes = [] }: Service, refuse: Refuse): void {
-  for (const [at, { host, tls }] of routes.entries()) {
+  for (const [at, { host, tls, tls_secret: secret }] of routes.entries()) {
     if (host === undefined) continue;
     const path = `$.routes[${at}].tls`;
-    if (routes.find((route) => route.host === host)?.tls !== tls) refuse(path, tls, 'tls', `must be the same in all routes of ${host}`);
+    const first = routes.find((route) => route.host === host);
+    if (first?.tls !== tls || first?.tls_secret !== secret)
+      refuse(path, tls, 'tls', `must be the same in all routes of ${host}, with its secret`);
+    else if ((tls === 'secret') !== (secret !== undefined)) refuse(path, tls, 'tls', 'must be secret exactly if the route has tls_secret');
     else if (tls !== undefined && tls !== 'off' && isNumericHost(host)) refuse(path, tls, 'tls', `needs a host name; found ${host}`);
-    else if (tls === 'acme' && host.startsWith('*')) refuse(path, tls, 'tls', 'cannot be acme for a wildcard, which needs a DNS challenge');
+    else if (tls === 'acme' && host.startsWith('*'))
+      refuse(path, tls, 'tls', 'cannot be acme for a wildcard, which needs a DNS challenge; use secret or internal');
   }
 }
 

@@ -315,6 +315,7 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ['a command for a probe', { health: { type: 'tcp', command: ['/a'] } }, '$.health.command'],
     ['a check by command that passes twice', { health: { command: ['/a'], healthy_after: 2 } }, '$.health.healthy_after'],
     ['a check in a process', { run: { driver: 'process', command: ['/a'] }, health: { type: 'image' } }, '$.health.type'],
+    ['tls secret without its secret', { routes: [{ host: 'a.org', tls: 'secret' }] }, '$.routes[0].tls'],
     ['a wildcard with tls acme', { routes: [{ host: '*.a.org', tls: 'acme' }] }, '$.routes[0].tls'],
     ['an address with a certificate', { routes: [{ host: '10.0.0.1', tls: 'acme' }] }, '$.routes[0].tls'],
     ['a host with two values of tls', { routes: [{ host: 'a.org' }, { host: 'a.org', path: '/b', tls: 'off' }] }, '$.routes[1].tls'],

@@ -17,6 +17,8 @@ export interface Secrets {
   delete(id: SecretId): Promise<void>;
   /** The recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
   publicKey(): Promise<string>;
+  /** The certificate of the CA for `tls: internal`, in PEM; also for a viewer. */
+  internalRoot(): Promise<string>;
   close(): Promise<void>;
 }
 

@@ -19,7 +19,7 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { readValid } from '#ops/records/change.ts';
 import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
 import { planSecrets, recordOfSecret, writeSecrets } from './change.ts';
 import { type SecretsContext, withSecrets } from './context.ts';
 
@@ -75,7 +75,12 @@ export interface ListedSecret extends ListedVersion {
 async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
   const services = (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
   const uses = Map.groupBy(
-    services.flatMap((service) => secretsOf(service).map((used) => ({ ...used, service: service.name }))),
+    services.flatMap((service) =>
+      [...secretsOf(service), ...routeSecretsOf(service).map((id) => ({ ...id, version: undefined }))].map((used) => ({
+        ...used,
+        service: service.name,
+      })),
+    ),
     secretKey,
   );
   return (id, version) => {

@@ -6,7 +6,7 @@ import { explainReason } from '#model/reasons.ts';
 import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
 import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
 
 /** The versions of a secret, the current one first; empty if it does not exist. */
@@ -18,7 +18,7 @@ export async function readVersions(
   services: readonly Service[],
   supplied: readonly SecretVersionId[] = [],
 ): Promise<VersionsOf> {
-  const scopes = new Set(services.flatMap(secretsOf).map(({ scope }) => scope));
+  const scopes = new Set(services.flatMap((service) => [...secretsOf(service), ...routeSecretsOf(service)]).map(({ scope }) => scope));
   const found = await Promise.all([...scopes].map((scope) => listKind(context, 'secret', [scope])));
   const stored = found.flat().flatMap((one) => (entryOf(one)?.record as Secret | undefined) ?? []);
   const all = [...supplied, ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version })))];
@@ -35,7 +35,8 @@ export function pinVersions(service: Service, versionsOf: VersionsOf): Service {
 
 /** Throws `invalid_argument` if a secret of the service, or its version, does not exist. */
 export function checkVersions(service: Service, versionsOf: VersionsOf): void {
-  const [missing] = secretsOf(service).flatMap((used) => secretMissing(used, versionsOf(used)) ?? []);
+  const ofRoutes = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
+  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap((used) => secretMissing(used, versionsOf(used)) ?? []);
   if (missing)
     throw new PhotonError('invalid_argument', `${explainReason(missing).message}; nothing was written`, {
       where: `service/${service.name}`,

@@ -22,6 +22,7 @@ export function memorySecrets(context: OpContext): SecretsContext['openSecrets']
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),
       publicKey: () => publicKeyOf(vault),
+      internalRoot: () => Promise.resolve('the root'),
       close: () => Promise.resolve(),
     });
 }

@@ -59,17 +59,17 @@ export function issueLeaf(
   return { ...issued, subject };
 }
 
-/** Issues a certificate for the API's listener. Without a URI and clientAuth, no peer accepts it as an identity. */
+/** Issues a certificate for a listener, by default the API's. Without a URI and clientAuth, no peer accepts it as an identity. */
 export function issueServerCertificate(
   issuer: Authority,
-  request: { dns: readonly string[]; ips: readonly string[]; publicKey: KeyObject; now: number; lifetimeMs?: number },
+  request: { name?: string; dns: readonly string[]; ips: readonly string[]; publicKey: KeyObject; now: number; lifetimeMs?: number },
 ): IssuedCertificate {
   if (request.dns.length + request.ips.length === 0)
     throw new PhotonError('invalid_argument', 'a server certificate needs a host name or an IP address');
   return issue(issuer, {
     ...request,
     lifetimeMs: request.lifetimeMs ?? leafLifetimeMs,
-    subject: distinguishedName([ext.oids.commonName, 'PhotonCloud API']),
+    subject: distinguishedName([ext.oids.commonName, request.name ?? 'PhotonCloud API']),
     extensions: [
       ext.basicConstraints(undefined),
       ext.keyUsage('digitalSignature'),

@@ -46,3 +46,28 @@ test('the host of a broken service keeps HTTPS', () => {
   cluster.put('service', { name: 'web' } as Service);
   assert.deepEqual(hostsOf(cluster), ['shop.internal acme']);
 });
+
+test("a table has the current version of a route's secret, and only of the route's stack", () => {
+  const cluster = serving();
+  const putSecret = (scope: string, version: string): void => {
+    const versions = [{ version: version.repeat(16), created_at: '2026-12-01T00:00:00Z', created_by: 'anna' }];
+    cluster.put('secret', { scope, name: 'cert', versions }, scope, 'cert');
+  };
+  const versions = () => {
+    cluster.settle();
+    return cluster.tables.ingress.get('n1')?.record.secrets?.map(({ version }) => version[0]);
+  };
+  cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.com', tls: 'secret', tls_secret: 'cert' }] }));
+  putSecret('other', '1');
+  assert.equal(versions(), undefined);
+  assert.equal(cluster.status('web')?.conditions[0]?.type, 'secret_missing');
+  putSecret('_', '2');
+  assert.deepEqual(versions(), ['2']);
+  cluster.putText(cluster.key('secret', '_', 'cert'), '{}');
+  assert.deepEqual(versions(), ['2']);
+  putSecret('_', '3');
+  cluster.put('service', { name: 'web' } as Service);
+  assert.deepEqual(versions(), ['3']);
+  cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.com' }] }));
+  assert.equal(versions(), undefined);
+});

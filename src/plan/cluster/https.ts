@@ -7,6 +7,8 @@ import { sameJson } from '#model/json.ts';
 import { explain } from '#model/reasons.ts';
 import type { PlanContext } from './context.ts';
 import type { ReportedCondition } from './status.ts';
+import { internalCa, scopeOf } from '#model/secrets.ts';
+import { currentVersion } from './route-secrets.ts';
 
 type Https = NonNullable<IngressTable['https']>;
 type Claim = Pick<IngressTable['routes'][number], 'host' | 'path' | 'service'> & { createdRevision: number };
@@ -35,7 +37,8 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
     const route = entry?.record.routes?.[at];
     const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
     const isKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
-    const source = isKnown ? (tls === 'off' ? undefined : { host, tls }) : published(host);
+    const secret = route?.tls_secret && { secret: { scope: scopeOf(entry?.record.stack), name: route.tls_secret } };
+    const source = isKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : published(host);
     const first = decided.get(host);
     if (!first) decided.set(host, { holder: service, source });
     else if (entry && route?.tls !== undefined && !sameJson(first.source, source)) {
@@ -51,12 +54,15 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
 export function httpsOf(context: PlanContext, nodeId: string, hosts: Https['hosts'], serving: readonly string[]): Https | undefined {
   const { ingress, meta, nodes } = context.snapshot.tables;
   if (hosts.length === 0) return undefined;
-  if (!hosts.some(({ tls }) => tls === 'acme')) return { hosts, peers: [] };
+  const ca =
+    hosts.some(({ tls }) => tls === 'internal') && currentVersion(context, internalCa, ingress.get(nodeId)?.record.https?.internal_ca);
+  const always = { hosts, ...(ca && { internal_ca: ca }) };
+  if (!hosts.some(({ tls }) => tls === 'acme')) return { ...always, peers: [] };
   const acme = meta ? meta.record.acme : ingress.get(nodeId)?.record.https?.acme;
   const peers = serving.flatMap((id) => {
     const peer = nodes.get(id)?.record;
     // Caddy must not connect to an address that only the node itself has stated.
     return peer && id !== nodeId && peer.joined_from === undefined ? [peer.ip] : [];
   });
-  return { hosts, peers: peers.sort(), ...(acme && { acme }) };
+  return { ...always, peers: peers.sort(), ...(acme && { acme }) };
 }

@@ -13,6 +13,7 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from './state/actions.ts';
 import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
+import { settleSecrets } from './route-secrets.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
@@ -64,13 +65,14 @@ export function planIngress(context: PlanContext): IngressPlan {
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
   const streamsOf = planStreams(context, conflicts);
+  const secrets = settleSecrets(context, new Set(claims.map(({ service }) => service)), conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const https = httpsOf(context, node.id, hosts, serving);
-    for (const called of publish(context, node, node.entry.record, { claims, https, streamsOf }, unreported))
+    for (const called of publish(context, node, node.entry.record, { claims, https, secrets, streamsOf }, unreported))
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -218,7 +220,12 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  { claims, https, streamsOf }: { claims: readonly Claim[]; https: IngressTable['https']; streamsOf: StreamsOfNode },
+  {
+    claims,
+    https,
+    secrets,
+    streamsOf,
+  }: { claims: readonly Claim[]; streamsOf: StreamsOfNode } & { [K in 'https' | 'secrets']: IngressTable[K] },
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -263,9 +270,10 @@ function publish(
     !table ||
     !sameJson(table.record.routes, routes) ||
     !sameJson(table.record.https, https) ||
+    !sameJson(table.record.secrets, secrets) ||
     !sameJson(table.record.proxies, proxies)
   ) {
-    const { https: _previous, proxies: _proxies, ...kept } = table?.record ?? {};
+    const { https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
     const next: IngressTable = {
       ...kept,
       ...(proxies && { proxies }),
@@ -273,6 +281,7 @@ function publish(
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
       listen: table?.record.listen ?? [],
       ...(https && { https }),
+      ...(secrets && { secrets }),
       routes,
     };
     writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });

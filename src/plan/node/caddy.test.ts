@@ -4,6 +4,8 @@ import type { IngressTable } from '#model/generated.ts';
 import { planCaddy, desiredServer } from './caddy.ts';
 import type { CaddySnapshot, NodeSnapshot } from './snapshot.ts';
 import { applied, nodeState } from './testing/fixtures.ts';
+import { certificateProblem, internalVersion, planRouteSecrets, type RouteCertificate } from './route-secrets.ts';
+import { keptSecrets } from './secrets.ts';
 
 const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet'];
 const table: IngressTable = {
@@ -23,7 +25,11 @@ function serving(change: Partial<CaddySnapshot>): NodeSnapshot {
 
 test('on port 443 Caddy orders certificates only for the hosts with tls acme, and passes their challenges to each peer', () => {
   const { automatic_https: automatic, routes } = desiredServer(table, { listen: secure }, []);
-  assert.deepEqual(automatic, { disable_redirects: true, skip: ['*.shop.com', '10.0.0.1', 'intranet', 'shop.internal'] });
+  assert.deepEqual(automatic, {
+    disable_redirects: true,
+    ignore_loaded_certificates: true,
+    skip: ['*.shop.com', '10.0.0.1', 'intranet', 'shop.internal'],
+  });
   assert.match(JSON.stringify(routes[1]), /"host":\["shop\.com"\].*"10\.0\.0\.2:80".*"\[fd00::3\]:80"/);
 });
 
@@ -64,4 +70,44 @@ test('a request that a trusted proxy received over HTTPS is not redirected', () 
     routes.find((route) => JSON.stringify(route).includes('Location')),
     { match: [{ not: [{ remote_ip: { ranges: ['192.0.2.1'] }, header: { 'X-Forwarded-Proto': ['https'] } }] }] },
   );
+});
+
+const wiki = { host: 'shop.internal', tls: 'secret', secret: { scope: 'shop', name: 'cert' } } as const;
+const withSecret: IngressTable = {
+  ...table,
+  https: { hosts: [{ host: 'shop.com', tls: 'acme' }, wiki], peers: [] },
+  secrets: [{ ...wiki.secret, version: 'two' }],
+};
+const cached = (more: Partial<RouteCertificate> = {}) =>
+  new Map([['shop/tls:cert', JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [wiki.host], isTrusted: false, ...more })]]);
+const writeOf = (snapshot: NodeSnapshot) => planCaddy(snapshot).actions.find(({ kind }) => kind === 'put_routes');
+
+test('Caddy keeps a certificate that a restarted agent has not fetched again, until its route is gone', () => {
+  const first = serving({ listen: secure, table: withSecret, secrets: cached() });
+  const done = applied(first, writeOf(first) ?? assert.fail());
+  const restarted = { ...done, caddy: { ...done.caddy, secrets: new Map<string, string>() } };
+  assert.deepEqual(
+    planCaddy(restarted).actions.map(({ kind }) => kind),
+    ['fetch_route_secret'],
+  );
+  assert.doesNotMatch(JSON.stringify(writeOf({ ...restarted, caddy: { ...restarted.caddy, table } }) ?? assert.fail()), /KEY/);
+});
+
+test('a certificate that also names a host with tls acme is loaded only if clients trust it', () => {
+  for (const isTrusted of [true, false]) {
+    const snapshot = serving({ listen: secure, table: withSecret, secrets: cached({ names: [wiki.host, 'shop.com'], isTrusted }) });
+    assert.equal(JSON.stringify(writeOf(snapshot)).includes('KEY'), isTrusted);
+    assert.equal(certificateProblem(snapshot, wiki) === undefined, isTrusted);
+  }
+});
+
+test('an internal certificate is replaced a month before its expiry, and after a change of the CA', () => {
+  const base = serving({ table: { ...table, https: { hosts: [{ host: 'intranet', tls: 'internal' }], peers: [], internal_ca: 'new' } } });
+  const issues = (days: number, ca: string): number => {
+    const id = { scope: '_cluster', name: 'tls:intranet', version: internalVersion(base.nowMs + days * 86_400_000, ca) };
+    const snapshot = { ...base, secrets: { ...base.secrets, cached: [id] } };
+    assert.deepEqual(keptSecrets(snapshot, []), [id]);
+    return planRouteSecrets(snapshot).length;
+  };
+  assert.deepEqual([issues(31, 'new'), issues(29, 'new'), issues(31, 'old')], [0, 1, 1]);
 });

@@ -12,6 +12,7 @@ import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from './snapshot.ts';
+import { type LoadedPem, planRouteSecrets } from './route-secrets.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
 export const caddyServerPath = 'apps/http/servers/photoncloud';
@@ -30,7 +31,7 @@ function pathMatcher(path: string): { path: string[] } | object {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
-type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen'>;
+type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen' | 'secrets'>;
 
 /** Where Caddy listens. Without a route it leaves its ports to apps. */
 export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
@@ -76,7 +77,7 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 /** The next write that brings Caddy to the desired routes; undefined if it has them. */
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
-  const tls = desiredTls(table, caddy, server.listen);
+  const tls = desiredTls(table, caddy, server.listen, (at(running, 'apps/tls/certificates/load_pem') ?? []) as LoadedPem[]);
   const differs = (path: string, value: unknown): boolean => canonicalJson(at(running, path)) !== canonicalJson(value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
     const acmeRoots = table.https?.acme?.roots_pem;
@@ -122,6 +123,8 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
     if (trustLevel === 'trusted' && !caddy.tableUnknown) planWithoutTable(snapshot, steps);
     return steps;
   }
+  const fetches = planRouteSecrets(snapshot);
+  steps.actions.push(...fetches);
   if (caddy.mode === 'managed' && !processRuns(snapshot, steps)) return steps;
   if (!caddy.running.known) {
     steps.blocked.push({ key, ...explain('caddy_unreachable', { problem: caddy.running.reason }) });
@@ -131,6 +134,8 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
   if (!write) return steps;
   const running = at(caddy.running.value, caddyServerPath);
   const dueInMs = routesDueInMs(snapshot);
+  // One reload for the routes and all their secrets.
+  if (dueInMs !== undefined && fetches.some((one) => !snapshot.waits.has(one.key))) return steps;
   if (dueInMs !== undefined && isAheadOfSidecar(snapshot, caddy.table, running)) {
     steps.blocked.push({ key, ...explain('sidecar_pending'), retryAt: snapshot.nowMs + dueInMs });
     return steps;

@@ -67,6 +67,8 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
     failed: 'node',
   },
   stop_sidecar: { done: inPlace, failed: 'node' },
+  fetch_route_secret: { done: passing, failed: 'node' },
+  issue_route_certificate: { done: inPlace, failed: 'node' },
   start_caddy: { done: ({ restart }) => explain(restart ? 'caddy_restarted' : 'caddy_started'), failed: 'node' },
   stop_caddy: { done: () => explain('caddy_stopped'), failed: 'node' },
   put_routes: { done: ({ revision }) => explain('routes_applied', { revision }), failed: 'node' },

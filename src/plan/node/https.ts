@@ -7,8 +7,10 @@ import { installPorts } from '#model/installation.ts';
 import { proxiedHttps } from './route-handlers.ts';
 import { hostPort } from './service-addresses.ts';
 import type { CaddyServer, CaddySnapshot } from './snapshot.ts';
+import { secretKey } from '#model/secrets.ts';
+import { certificateId, loadedHosts, type LoadedPem, loadedPems } from './route-secrets.ts';
 
-type Serving = Pick<CaddySnapshot, 'files'>;
+type Serving = Pick<CaddySnapshot, 'files' | 'secrets'>;
 
 /** Of Caddy's listen addresses, the one for HTTPS. */
 export function secureAddress(listen: readonly string[]): string | undefined {
@@ -18,6 +20,8 @@ export function secureAddress(listen: readonly string[]): string | undefined {
 function orderedHosts({ https }: IngressTable): string[] {
   return (https?.hosts ?? []).flatMap(({ host, tls }) => (tls === 'acme' ? [host] : []));
 }
+
+const isWildcard = (host: string): boolean => host.startsWith('*');
 
 const passedOn = 'Photoncloud-Challenge';
 const unknownChallenge = { handler: 'static_response', status_code: 404, body: 'no such challenge\n' };
@@ -52,14 +56,30 @@ const toHttps = { handler: 'static_response', status_code: 308, headers: { Locat
 
 /** Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first certificate. */
 function redirectRoutes(table: IngressTable, { files }: Serving): object[] {
-  const host = orderedHosts(table);
+  const host = (table.https?.hosts ?? []).map((one) => one.host);
   if (host.length === 0) return [];
-  const isStored = files && {
-    match: [{ file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } }],
-  };
+  const [ordered, secured] = [orderedHosts(table), new Set(host)];
+  const stored = files && { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
+  const isReady = stored && ordered.length > 0 && { match: [{ not: [{ host: ordered }] }, stored] };
+  // A wildcard matches hosts with routes of their own too.
+  const exact = host.some(isWildcard) ? [...new Set(table.routes.map((route) => route.host))].filter((one) => !isWildcard(one)) : [];
+  const plain = exact.filter((one) => !secured.has(one));
   // A load balancer that ends TLS would get the same redirect forever.
-  const isPlain = { protocol: 'http', host, ...(table.proxies && { not: proxiedHttps(table) }) };
-  return [{ match: [isPlain], handle: [{ handler: 'subroute', routes: [{ ...isStored, handle: [toHttps] }] }] }];
+  const not = [...(plain.length > 0 ? [{ host: plain }] : []), ...(table.proxies ? proxiedHttps(table) : [])];
+  const match = { protocol: 'http', host, ...(not.length > 0 && { not }) };
+  return [{ match: [match], handle: [{ handler: 'subroute', routes: [{ ...isReady, handle: [toHttps] }] }] }];
+}
+
+/** Each host gets its own certificate, also if another one names it. Without any policy, port 443 would speak plain HTTP. */
+function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
+  const loaded = files ? loadedHosts(table) : [];
+  const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) => (isWildcard(host) ? 'wildcards' : 'exact'));
+  const policyOf = (one: (typeof loaded)[number]) => ({
+    match: { sni: [one.host] },
+    certificate_selection: { any_tag: [secretKey(certificateId(one))] },
+  });
+  const ordered = wildcards.length > 0 ? orderedHosts(table) : [];
+  return [...exact.map(policyOf), ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []), ...wildcards.map(policyOf), {}];
 }
 
 /** The fields of the server that depend on HTTPS. Its `routes` come before those of services. */
@@ -67,19 +87,23 @@ export function httpsServer(table: IngressTable, caddy: Serving, listen: readonl
   if (!secureAddress(listen)) return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
   const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(orderedHosts(table)));
   return {
-    automatic_https: { disable_redirects: true, skip: [...others].sort() },
+    automatic_https: { disable_redirects: true, ignore_loaded_certificates: true, skip: [...others].sort() },
     // HTTP/3 would take a UDP port that no firewall rule of `install` opens.
     protocols: ['h1', 'h2'],
-    // Without a policy, Caddy serves plain HTTP on port 443 until a host has a certificate.
-    tls_connection_policies: [{}],
+    tls_connection_policies: connectionPolicies(table, caddy),
     routes: [...challengeRoutes(table), ...redirectRoutes(table, caddy)],
   };
 }
 
-/** The app `tls` of a managed Caddy; undefined if it needs none. */
-export function desiredTls(table: IngressTable, { files }: Serving, listen: readonly string[]): object | undefined {
-  const subjects = orderedHosts(table);
-  if (!files || !secureAddress(listen) || subjects.length === 0) return undefined;
+/** The app `tls` of a managed Caddy; undefined if it needs none. `running`: the certificates that Caddy has loaded. */
+export function desiredTls(
+  table: IngressTable,
+  caddy: Serving,
+  listen: readonly string[],
+  running: readonly LoadedPem[],
+): object | undefined {
+  const { files } = caddy;
+  if (!files || !secureAddress(listen) || !table.https) return undefined;
   const { directory: ca, email, roots_pem: roots } = table.https?.acme ?? {};
   const issuer = {
     module: 'acme',
@@ -90,6 +114,16 @@ export function desiredTls(table: IngressTable, { files }: Serving, listen: read
     // Only HTTP challenges can be passed on.
     challenges: { 'tls-alpn': { disabled: true } },
   };
-  // Certificates of a private CA may live for less than Caddy's ten minutes between two checks.
-  return { automation: { policies: [{ subjects, issuers: [issuer] }], ...(ca && { renew_interval: '5s' }) } };
+  const [subjects, pems] = [orderedHosts(table), loadedPems(table, caddy, running)];
+  // Otherwise Caddy connects to an address in a deployer's certificate.
+  const offline = { disable_ocsp_stapling: true };
+  return {
+    ...offline,
+    ...(pems.length > 0 && { certificates: { load_pem: pems } }),
+    automation: {
+      policies: [...(subjects.length > 0 ? [{ subjects, issuers: [issuer], ...offline }] : []), offline],
+      // Certificates of a private CA may live for less than Caddy's ten minutes between two checks.
+      ...(ca && { renew_interval: '5s' }),
+    },
+  };
 }

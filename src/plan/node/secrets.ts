@@ -15,6 +15,7 @@ import type { LocalInstance, Steps } from './local-instances.ts';
 import { userOf } from './process-users.ts';
 import { isReadyHere } from './report.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot, type WrittenSecrets } from './snapshot.ts';
+import { usedRouteSecrets } from './route-secrets.ts';
 
 /** A signal ends an app that has not installed its handler yet. But one that is not ready may need the new version. */
 const signalAfterMs = 30_000;
@@ -143,7 +144,9 @@ export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance
   const { cached } = snapshot.secrets;
   if (snapshot.trustLevel !== 'trusted' || cached.length === 0) return cached;
   const used = work.flatMap((one) => (phaseOf(one, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(one.assignment)));
-  return cached.filter((one) => used.some((use) => isSame(one, use) && (one.version === use.version || !isCached(snapshot, use))));
+  const isUsed = (one: SecretVersionId): boolean =>
+    used.some((use) => isSame(one, use) && (one.version === use.version || !isCached(snapshot, use)));
+  return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
 }
 
 /** The versions of the files that change without a restart, as the app has them; undefined until it has got its signal. */

@@ -13,7 +13,7 @@ import type {
   ServiceInstance,
 } from '#model/generated.ts';
 import type { Reason } from '#model/reasons.ts';
-import type { SecretVersionId } from '#model/secrets.ts';
+import type { SecretId, SecretVersionId } from '#model/secrets.ts';
 import type { SecretFile } from '#plan/secrets/contents.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
@@ -250,6 +250,8 @@ export interface CaddySnapshot {
   listen: readonly string[];
   /** Where a managed Caddy stores its certificates, and reads the roots of the ACME server. */
   files?: { certificates: string; acmeRoots: string };
+  /** The values that routes use, by `secretKey`; without those that have not arrived. */
+  secrets?: ReadonlyMap<string, string>;
   /** The last known ingress record; undefined if this node has none. */
   table: IngressTable | undefined;
   /** The ingress record exists, but was never readable. */
@@ -454,6 +456,10 @@ export type NodeAction =
   /** `replaces`: the running sidecar hands over its ports. `restart`: the previous one has exited. */
   | (Action<'start_sidecar'> & { process: string; service?: string; replaces: boolean; restart: boolean })
   | (Action<'stop_sidecar'> & { process: string; isForShutdown?: true })
+  /** `id`: under which the agent caches it. With `rootsPem`, it is a certificate. */
+  | (Action<'fetch_route_secret'> & { id: SecretId; secret: SecretVersionId; rootsPem?: string })
+  /** `validUntilMs`: an earlier expiry would be due for renewal at once. */
+  | (Action<'issue_route_certificate'> & { id: SecretId; host: string; ca: string | undefined; validUntilMs: number })
   | (Action<'start_caddy'> & { restart: boolean })
   | (Action<'stop_caddy'> & { isForShutdown?: true })
   | (Action<'put_routes'> & CaddyWrite & { revision: number })
@@ -487,7 +493,7 @@ export type NodePlan = Plan<NodeAction>;
 /** The server `photoncloud` in Caddy's own format. */
 export interface CaddyServer {
   listen: string[];
-  automatic_https: { disable: true } | { disable_redirects: true; skip: string[] };
+  automatic_https: { disable: true } | { disable_redirects: true; ignore_loaded_certificates: true; skip: string[] };
   protocols?: string[];
   tls_connection_policies?: object[];
   trusted_proxies?: object;

@@ -27,7 +27,7 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
       const one = seen.get(host) ?? { host };
       const row = { host, tls, node_id: node, ...(one.expires_at && { expires_at: one.expires_at }) };
       if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
-      return report?.is_http_only ? { ...row, state: 'http_only', problems: [] } : { ...row, ...stateOf(one, own, nowMs) };
+      return report?.is_http_only ? { ...row, state: 'http_only', problems: [] } : { ...row, ...stateOf(one, tls, own, nowMs) };
     });
   });
   // The name may lead to a load balancer, or to a public address of another node.
@@ -37,11 +37,16 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
     .sort((a, b) => (`${a.host} ${a.node_id}` < `${b.host} ${b.node_id}` ? -1 : 1));
 }
 
-function stateOf(seen: Seen, own: ReadonlySet<string>, nowMs: number): Pick<HostCertificate, 'problems' | 'state'> {
+function stateOf(
+  seen: Seen,
+  tls: HostCertificate['tls'],
+  own: ReadonlySet<string>,
+  nowMs: number,
+): Pick<HostCertificate, 'problems' | 'state'> {
   const { addresses, expires_at: expiresAt, host, problem } = seen;
   const problems: Explained[] = [];
   if (addresses && !addresses.some((address) => own.has(address))) problems.push(explain('host_elsewhere', { host, addresses }));
-  if (problem !== undefined) problems.push(explain('https_failed', { host, problem }));
+  if (problem !== undefined) problems.push(explain(tls === 'acme' ? 'https_failed' : 'https_unusable', { host, problem }));
   if (expiresAt === undefined)
     return problem === undefined ? { state: 'pending', problems: [explain('https_pending', { host })] } : { state: 'failed', problems };
   if ((parseTimestamp(expiresAt) ?? 0) > nowMs) return { state: 'valid', problems };

@@ -2,7 +2,7 @@
 import { parseEntry } from '#model/entry.ts';
 import { prefixOf } from '#model/keys.ts';
 import type { SecretId } from '#model/secrets.ts';
-import { secretsOf } from '#plan/secrets/access.ts';
+import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
 import type { Store } from '#platform/ports.ts';
 
 export interface SecretUser {
@@ -30,6 +30,8 @@ export async function findUsers(store: Store, clusterId: string, { name, scope }
       } else if (parsed.kind === 'service') {
         stacks.set(parsed.entry.record.name, parsed.entry.record.stack);
         add(parsed.entry.record.name, parsed.entry.record);
+        if (routeSecretsOf(parsed.entry.record).some((used) => used.scope === scope && used.name === name))
+          users.push({ kind, service: parsed.entry.record.name, version: undefined });
       } else if (parsed.kind === 'assignment') add(parsed.entry.record.service, parsed.entry.record);
       else if (parsed.kind === 'revision') {
         const { service, spec } = parsed.entry.record;

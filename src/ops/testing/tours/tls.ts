@@ -29,6 +29,7 @@ export const tour: Tour = async (ops, context) => {
     const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: node, boot_id: 'boot', version: '1' };
     if (node !== 'n3') await putAs(context, keyOf('demo', 'liveness', node), liveness);
   }
+  assert.deepEqual(await ops.readInternalRoot(context), { root_pem: 'the root' });
   const rows = await ops.listHostCertificates(context);
   assert.deepEqual(
     rows.map(({ host, node_id: node, problems, state }) => [host, node, state, ...problems.map(({ reason }) => reason)].join(' ')),

@@ -5,17 +5,22 @@ import { parseTimestamp } from '#model/time.ts';
 
 export type HostReport = TlsReport['hosts'][number];
 
-const [mostHosts, longestProblem] = [2000, 400];
+const mostHosts = 2000;
+
+/** As much as a report has room for. */
+export const shortProblem = (problem: string | undefined): string | undefined => problem?.slice(0, 400);
 
 /** The result of each host's last order in Caddy's log: the CA's reason, or undefined after a success. */
 export function orderResults(log: string): Map<string, string | undefined> {
   const results = new Map<string, string | undefined>();
   for (const line of log.split('\n')) {
-    const { error, identifier, msg, problem } = line.includes('"identifier"') ? fieldsOf(line) : {};
+    const { error, identifier, msg, problem, problem_type: debianType } = line.includes('"identifier"') ? fieldsOf(line) : {};
     if (typeof identifier !== 'string') continue;
-    const fail = (reason: string): void => void results.set(identifier, reason.slice(0, longestProblem));
+    const fail = (reason: string): void => void results.set(identifier, shortProblem(reason));
     if (msg === 'certificate obtained successfully' || msg === 'certificate renewed successfully') results.set(identifier, undefined);
-    if (msg === 'challenge failed' && isObject(problem)) fail(`${String(problem['type'])} - ${String(problem['detail'])}`);
+    // Debian's build has other fields.
+    const { detail = error, type = debianType } = isObject(problem) ? problem : {};
+    if (msg === 'challenge failed') fail(`${String(type)} - ${String(detail)}`);
     // A reload cancels an order, and starts it again.
     if (msg !== 'could not get certificate from issuer' || typeof error !== 'string' || error.includes('context canceled')) continue;
     // After a failed challenge, Caddy only says that it has no other type of challenge.
@@ -34,8 +39,8 @@ function fieldsOf(line: string): Record<string, unknown> {
 }
 
 /** The pause until the next handshake: a renewal shows within a twentieth of the remaining time. */
-export function checkAgainInMs({ expires_at: expiresAt = '' }: HostReport, nowMs: number): number {
-  return Math.min(600_000, ((parseTimestamp(expiresAt) ?? 0) - nowMs) / 20);
+export function checkAgainInMs({ expires_at: expiresAt = '', problem }: HostReport, nowMs: number): number {
+  return problem !== undefined ? 60_000 : Math.min(600_000, ((parseTimestamp(expiresAt) ?? 0) - nowMs) / 20);
 }
 
 /** Keeps the hosts with a problem if there are too many. */

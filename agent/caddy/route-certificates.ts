@@ -1,0 +1,76 @@
+// Gets the certificates of routes that no ACME server issues: from a secret, or from the internal CA.
+// Guarantees: a key is in no file, argument or error. Caddy itself has accepted a certificate from a secret before the agent uses it.
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { getCACertificates } from 'node:tls';
+import { PhotonError } from '#model/errors.ts';
+import { createCsr } from '#pki/x509/csr.ts';
+import { generateKey, writePrivateKey } from '#pki/x509/keys.ts';
+import type { RouteCertificate } from '#plan/node/route-secrets.ts';
+import type { Signer } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
+
+/** Each write to Caddy has all certificates. */
+const largestBytes = 32_768;
+
+const refused = (why: string): PhotonError => new PhotonError('certificate_invalid', why);
+
+function chainIn(pem: string): X509Certificate[] {
+  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map((one) => new X509Certificate(one));
+}
+
+/** `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
+export function readRouteCertificate(pem: string, rootsPem: string): RouteCertificate {
+  if (pem.length > largestBytes) throw refused(`it has more than ${largestBytes} bytes`);
+  const { chain, key } = parse(pem);
+  const [leaf] = chain;
+  if (!leaf?.checkPrivateKey(key)) throw refused('its first certificate does not belong to its key');
+  const isIssuer = (one: X509Certificate, issuer: X509Certificate): boolean =>
+    issuer.ca && one.checkIssued(issuer) && one.verify(issuer.publicKey);
+  const roots = chainIn([rootsPem, ...getCACertificates()].join(''));
+  const end = chain.findIndex((one, at) => !isIssuer(one, chain[at + 1] ?? one));
+  // Caddy also serves a certificate for these other kinds of names.
+  const names = [...`${leaf.subjectAltName}\n${leaf.subject}`.matchAll(/(?:DNS:|URI:|email:|CN=)([^,\s]+)/g)].map(([, name = '']) =>
+    name.toLowerCase(),
+  );
+  return {
+    certificate: chain.join(''),
+    key: writePrivateKey(key),
+    names,
+    isTrusted: chain.slice(0, end < 0 ? undefined : end + 1).some((one) => roots.some((root) => isIssuer(one, root))),
+  };
+}
+
+function parse(pem: string) {
+  try {
+    return { chain: chainIn(pem), key: createPrivateKey(pem) };
+  } catch {
+    throw refused('it must have a certificate and its unencrypted key, in PEM');
+  }
+}
+
+const encode = (certificate: RouteCertificate): Buffer => Buffer.from(JSON.stringify(certificate));
+
+/** The value to cache. Caddy refuses a whole configuration for one certificate that it cannot read. Throws `certificate_invalid`. */
+export async function checkedCertificate([program = '', ...first]: readonly string[], secret: Buffer, rootsPem: string): Promise<Buffer> {
+  const read = readRouteCertificate(secret.toString(), rootsPem);
+  const pems = [{ certificate: read.certificate, key: read.key }];
+  const input = JSON.stringify({ apps: { tls: { certificates: { load_pem: pems }, disable_ocsp_stapling: true } } });
+  const options = { input, env: { XDG_DATA_HOME: '/dev/null', XDG_CONFIG_HOME: '/dev/null' }, signal: AbortSignal.timeout(60_000) };
+  await runProgram(program, [...first, 'validate', '--config', '-'], options).catch((thrown: Error) => {
+    throw refused(`Caddy cannot load it: ${thrown.message.split(': ').at(-1)}`);
+  });
+  return encode(read);
+}
+
+/** A certificate of the internal CA for a new key, as the value to cache. */
+export async function issueRouteCertificate(
+  signer: Signer,
+  host: string,
+  validUntilMs: number,
+): Promise<{ value: Buffer; notAfterMs: number }> {
+  const { privateKey, privateKeyPem: key } = generateKey();
+  const certificate = await signer.routeCertificate(host, createCsr(privateKey));
+  const notAfterMs = new X509Certificate(certificate).validToDate.getTime();
+  if (notAfterMs <= validUntilMs) throw refused('the new certificate expires too soon: a clock is wrong, or the internal CA expires');
+  return { value: encode({ certificate, key, names: [host], isTrusted: false }), notAfterMs };
+}

@@ -26,6 +26,10 @@ const hostile = [
   '{"@id":"x"} ${1} $1 \\',
 ];
 
+const secret = { scope: 'shop', name: 'users', version: '0123456789abcdef' };
+/** Of `wonderland`, with the lowest cost. */
+const hash = '$2y$04$abcdefghijklmnopqrstuujZkTwHUiJ9XdZPwKfcfDo7dMp5DjlTu';
+
 interface Reply {
   status: number;
   headers: IncomingHttpHeaders;
@@ -81,13 +85,15 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
 
   let generation = 0;
   /** Also checks that Caddy returns the server as it was written: otherwise the agent would write it in each pass. */
-  async function serve(options: Partial<TableRoute>[], proxies?: IngressTable['proxies']): Promise<void> {
+  async function serve(options: Partial<TableRoute>[], proxies?: IngressTable['proxies'], accounts?: string): Promise<void> {
     const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
     const routes = options.map((one, at) => ({ id: `r${at}`, ...base, ...one }));
     // The old server may still accept connections after a write, so each one gets its own address.
     const listen = [`127.0.1.${++generation}:${port}`];
-    const table = { revision: 1, listen, routes, ...(proxies && { proxies }) };
-    const server = desiredServer(table, { listen, features: await answered(() => admin.features()) }, []);
+    const table = { revision: 1, listen, routes, ...(proxies && { proxies }), secrets: [secret, { ...secret, name: 'other' }] };
+    const secrets = new Map(accounts === undefined ? [] : [['shop/users', accounts]]);
+    const running = { known: true, value: await answered(() => admin.config()) } as const;
+    const server = desiredServer(table, { listen, running, secrets, features: await answered(() => admin.features()) }, []);
     await answered(() => admin.put(caddyServerPath, server).then(() => true));
     const { apps } = (await answered(() => admin.config())) as { apps: { http: { servers: object } } };
     assert.deepEqual(apps.http.servers, { photoncloud: server });
@@ -203,6 +209,32 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       headers: { 'content-type': 'text/html; charset=utf-8', 'x-photoncloud-error': 'no_endpoint' },
     });
     assert.equal((await ask('/busy')).body, 'busy');
+  });
+
+  const users = { basic_auth: 'users', stack: 'shop' };
+  const as = (login: string) => ({ authorization: `Basic ${btoa(login)}` });
+
+  test('basic_auth admits only the right password, also while the agent lacks the secret after its restart', async () => {
+    for (const accounts of [`# people\r\nalice:${hash}\r\n\r\n`, undefined]) {
+      await serve([{ path: '/admin', ...users }, {}], undefined, accounts);
+      assert.partialDeepStrictEqual(await ask('/admin'), { status: 401, headers: { 'www-authenticate': 'Basic realm="restricted"' } });
+      const replies = [await ask('/admin', as('alice:wonderland')), await ask('/admin', as('alice:wrong')), await ask('/admin;x')];
+      assert.deepEqual(
+        replies.map(({ status }) => status),
+        [200, 401, 400],
+      );
+    }
+    await serve([{ ...users, basic_auth: 'other' }]);
+    assert.equal((await ask('/', as('alice:wonderland'))).status, 503, 'the accounts of another secret are not kept');
+  });
+
+  test('accounts with a placeholder or a fault close their route, and no other', async () => {
+    const many = Array.from({ length: 101 }, (_, at) => `user${at}:${hash}`).join('\n');
+    const faults = [`{env.HOME}:${hash}`, 'bob:{env.HOME}', 'bob:wonderland', `alice:${hash}`, `bob:${hash.replace('$04', '$15')}`, many];
+    for (const accounts of ['', ...faults.map((line) => `alice:${hash}\n${line}`)]) {
+      await serve([{ path: '/admin', ...users }, {}], undefined, accounts);
+      assert.deepEqual([(await ask('/admin', as('alice:wonderland'))).status, (await ask('/')).status], [503, 200]);
+    }
   });
 
   const auth = { service: 'login', path: '/verify', copy_headers: ['remote-user'] };

@@ -1856,6 +1856,14 @@ export interface IngressTable {
     response_headers?: RouteHeaders1;
     hsts?: RouteHsts;
     allow?: AddressRanges1;
+    /**
+     * A secret of the service's stack; without a stack, a secret without one.
+     */
+    basic_auth?: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
     sticky?: RouteSticky;
@@ -3490,6 +3498,10 @@ export interface Service {
     response_headers?: RouteHeaders3;
     hsts?: RouteHsts;
     allow?: AddressRanges2;
+    /**
+     * A secret of the service's stack; without a stack, a secret without one.
+     */
+    basic_auth?: string;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
     sticky?: RouteSticky;

@@ -8,6 +8,7 @@ const names = [
   'response_headers',
   'hsts',
   'allow',
+  'basic_auth',
   'forward_auth',
   'max_body_bytes',
   'sticky',

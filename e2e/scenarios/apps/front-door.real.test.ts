@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
+import type { Node } from '#model/generated.ts';
 import type { Finding } from '#plan/doctor/finding.ts';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import {
@@ -116,6 +117,39 @@ test('forward_auth answers 503 until a policy lets the service call its target, 
     await eventually(cluster, 'the user', async () => (await ask(node, admin.host, good)).headers?.['remote-user'] === 'alice');
     await eventually(cluster, 'the refusal', async () => (await ask(node, admin.host)).status === 401);
   }
+});
+
+test('basic_auth follows the versions of its secret, whose hashes are in no record and no log', async () => {
+  const [wonderland, second] = ['jZkTwHUiJ9XdZPwKfcfDo7dMp5DjlTu', '0m4FNu/b0Ul0dVXpD5yXn5kdSneXCgS'];
+  const store = async (hash: string): Promise<void> => {
+    const args = ['secret', 'set', 'users', '--stack', 'wiki', '--from-file', '-'];
+    const out = await cluster.ctl(args, `alice:$2b$04$abcdefghijklmnopqrstuu${hash}\n`);
+    assert.equal(out.code, 0, out.stderr);
+  };
+  const statusWith = async (password: string, node = 0) =>
+    (await ask(node, 'wiki.example', { authorization: `Basic ${btoa(`alice:${password}`)}` })).status;
+  await store(wonderland);
+  await rollOut(cluster, service('wiki-web', { stack: 'wiki', routes: [{ host: 'wiki.example', basic_auth: 'users' }] }));
+  for (const node of [0, 1]) await eventually(cluster, 'the login', async () => (await statusWith('wonderland', node)) === 200);
+  await store(second);
+  await eventually(cluster, 'the new password', async () => (await statusWith('second')) === 200);
+  await eventually(cluster, 'the end of the old one', async () => (await statusWith('wonderland')) === 401);
+  await store(`${second}x`);
+  const reported = await eventually(cluster, 'the condition', async () => {
+    const node = await readRecord<Node>(cluster, 'nodes/node-1');
+    return node?.conditions?.find(({ details, type }) => type === 'accounts_unusable' && String(details?.['problem']).includes('line 1'));
+  });
+  assert.equal(reported.details?.['host'], 'wiki.example');
+  const { stdout: records } = await cluster.etcdctl(['get', '--prefix', '']);
+  assert.ok(records.includes('wiki.example'));
+  const everything = [records, ...[...cluster.agents, ...cluster.controllers].map(({ program }) => program.log())].join();
+  assert.ok(!everything.includes(wonderland) && !everything.includes(second));
+  await rollOut(cluster, service('wiki-web', { stack: 'wiki', replicas: 0 }));
+  await eventually(
+    cluster,
+    'the end of the route',
+    async () => !JSON.stringify(await readRecord(cluster, 'ingress/node-2')).includes('wiki'),
+  );
 });
 
 test('a client whose instance has ended gets a cookie for another one', async () => {

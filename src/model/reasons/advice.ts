@@ -215,6 +215,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   users_used_up: "set a larger process.uid_range in the agent's configuration and restart the agent, or set run.user of the service",
   caddy_off: "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   caddy_unreachable: "check that Caddy runs on the node, and its admin address in the agent's configuration",
+  accounts_unusable: 'check that a controller runs, and that the secret has lines as `htpasswd -nB USER` prints them',
   caddy_too_old: 'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
   ingress_unreachable: ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
   route_failed: ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,

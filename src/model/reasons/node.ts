@@ -85,6 +85,10 @@ export const nodeReasons = {
   sidecar_problem: row({ service: 'text', problem: 'text' }, ({ service, problem }) => `${service}: ${problem}`),
   // Its routes.
   caddy_off: row({}, () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent'),
+  accounts_unusable: row(
+    { host: 'text', path: 'text', secret: 'text', problem: 'text' },
+    ({ host, path, secret, problem }) => `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
+  ),
   caddy_too_old: row({}, () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it'),
   https_pending: row({ host: 'text' }, ({ host }) => `${host} has no certificate yet`),
   https_failed: row({ host: 'text', problem: 'text' }, ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`),

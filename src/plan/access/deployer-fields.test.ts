@@ -43,7 +43,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
-      routes.max_body_bytes routes.sticky routes.unavailable_page
+      routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
       stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {

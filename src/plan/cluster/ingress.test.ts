@@ -102,3 +102,11 @@ test('forward_auth gets a port only while the service may call its target, and i
   assert.deepEqual([routesOf(cluster)[0]?.auth_addr, cluster.tables.ingress.get('a')?.record.proxies], [undefined, undefined]);
   assert.equal(admitsIngress(), undefined);
 });
+
+test('a route with basic_auth keeps the stack of its secret while its service is invalid', () => {
+  const cluster = withIngress();
+  deploy(cluster, 'shop-web', [{ host: 'x.example', basic_auth: 'users' }]);
+  cluster.putText(cluster.key('service', 'shop-web'), 'not JSON');
+  cluster.settle();
+  assert.partialDeepStrictEqual(routesOf(cluster), [{ basic_auth: 'users', stack: 'shop' }]);
+});

@@ -32,6 +32,7 @@ export interface Claim extends CalledPort {
   path: string;
   createdRevision: number;
   options: RouteOptions;
+  stack: string | undefined;
   /** The service of `forward_auth`, if the route may ask it. */
   auth?: CalledPort;
 }
@@ -94,7 +95,14 @@ export function settleRoutes(
       if (!isHttpRoute(route)) continue;
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
-      const claim = { host, path, ...called, createdRevision: entry.createRevision, options: routeOptionsOf(route) };
+      const claim = {
+        host,
+        path,
+        ...called,
+        createdRevision: entry.createRevision,
+        options: routeOptionsOf(route),
+        stack: entry.record.stack,
+      };
       const owner = rivalOf(host, entry.record.stack);
       if (owner) conflicts.push({ claim, holder: owner.service, owner, at, key: entry.key });
       else all.push({ claim, at, key: entry.key });
@@ -170,6 +178,7 @@ function publishedOfBroken(context: PlanContext): Claim[] {
         ...(port !== undefined && { port }),
         createdRevision: created_revision,
         options: routeOptionsOf(route),
+        stack: route.stack,
       });
     }
   }
@@ -324,7 +333,7 @@ function meshOnly(
 }
 
 function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
-  const { host, options, path, port, service, createdRevision } = claim;
+  const { host, options, path, port, service, stack, createdRevision } = claim;
   return {
     id: `pc-${sha256Hex(`${clusterId} ${host} ${path}`).slice(0, 16)}`,
     host,
@@ -334,6 +343,7 @@ function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string
     upstream_addr: upstream,
     created_revision: createdRevision,
     ...options,
+    ...(options.basic_auth !== undefined && stack !== undefined && { stack }),
     ...(auth !== undefined && { auth_addr: auth }),
   };
 }

@@ -8,6 +8,7 @@ import type { Steps } from './local-instances.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import type { IngressTable } from '#model/generated.ts';
 import { noRoute, routeErrorHeader } from '#model/route-options.ts';
+import type { AccountSource } from './basic-auth.ts';
 import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { desiredTls, httpsServer } from './https.ts';
@@ -31,7 +32,7 @@ function pathMatcher(path: string): { path: string[] } | object {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
-type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen' | 'secrets'>;
+type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen'> & AccountSource;
 
 /** Where Caddy listens. Without a route it leaves its ports to apps. */
 export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {

@@ -46,6 +46,7 @@ import {
   type NodeSnapshot,
   type TaskEnd,
 } from './snapshot.ts';
+import { accountsProblem } from './basic-auth.ts';
 import { addressesOf, appliedRevision } from './caddy.ts';
 import { servicesWithoutNames } from './containers/resolv-conf.ts';
 import { isAlmostFull } from './images/unused-images.ts';
@@ -274,6 +275,7 @@ export const agentConditions = [
   'caddy_unreachable',
   'caddy_refused',
   'caddy_too_old',
+  'accounts_unusable',
   'sidecar_down',
   'identity_lost',
   'certificate_failed',
@@ -329,6 +331,8 @@ export function conditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionV
   const { features, running, table } = snapshot.caddy;
   if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
     add('caddy_too_old', reasonOf('caddy_too_old'));
+  const unusable = accountsProblem(snapshot.caddy);
+  if (unusable) add('accounts_unusable', unusable);
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.

@@ -3,9 +3,10 @@
 // and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
 import type { CaddyFeature, IngressTable } from '#model/generated.ts';
 import { type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/route-options.ts';
+import { type AccountSource, passwordChecks } from './basic-auth.ts';
 import type { CaddyServer, CaddySnapshot } from './snapshot.ts';
 
-type Caddy = Pick<CaddySnapshot, 'features'>;
+type Caddy = Pick<CaddySnapshot, 'features'> & AccountSource;
 
 /** What all routes of a node share. */
 interface Door {
@@ -49,6 +50,7 @@ export function proxiedHttps({ proxies }: IngressTable): object[] {
 /** Returns the handlers of each route of the table. `taken`: addresses where another process listens instead of the sidecar. */
 export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly string[]): (route: TableRoute) => object[] {
   const door = doorOf(table, caddy);
+  const checkFor = passwordChecks(table, caddy);
   const appOf = ({ host, service }: TableRoute): string => `${host} ${service}`;
   const guarded = Map.groupBy(table.routes.filter(isProtected), appOf);
   return (route) => {
@@ -58,9 +60,12 @@ export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly
     if ([route.upstream_addr, authAddr].some((address) => address !== undefined && taken.includes(address)))
       return [...first, answer(503, 'the port of this route is in use by another process')];
     if (auth && authAddr === undefined) return [...first, answer(503, 'this route cannot ask its service for authentication')];
+    const passwords = checkFor(route);
+    if (passwords && 'problem' in passwords) return [...first, answer(503, 'this route cannot check passwords')];
     const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
     return [
       ...first,
+      ...(passwords ? [passwords.handler] : []),
       ...(auth && authAddr !== undefined ? forwardAuth(auth, authAddr, door) : []),
       ...(limit === undefined ? [] : bodyLimit(limit)),
       ...(prefix === '' ? [] : [{ handler: 'rewrite', strip_path_prefix: prefix }]),
@@ -69,7 +74,7 @@ export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly
   };
 }
 
-const isProtected = ({ allow, forward_auth: auth }: RouteOptions): boolean => allow !== undefined || auth !== undefined;
+const isProtected = (route: RouteOptions): boolean => (route.allow ?? route.basic_auth ?? route.forward_auth) !== undefined;
 
 const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
 const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;

@@ -26,6 +26,6 @@ export function secretsOf({ run, stack }: Pick<Assignment | Service, 'run' | 'st
 
 /** The secrets that the routes of a service name. Ingress nodes use their current versions. */
 export function routeSecretsOf({ routes = [], stack }: Pick<Service, 'routes' | 'stack'>): SecretId[] {
-  const names = routes.flatMap((route) => route.tls_secret ?? []);
+  const names = routes.flatMap((route) => [route.tls_secret ?? [], route.basic_auth ?? []].flat());
   return [...new Set(names)].map((name) => ({ scope: scopeOf(stack), name }));
 }

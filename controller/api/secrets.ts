@@ -150,6 +150,8 @@ export class SecretsApi {
     switch (action) {
       case 'version':
         return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
+      case 'fingerprints':
+        return vault.fingerprintsOf(content);
       case 'create':
       case 'set': {
         const plain = await decryptContent(vault, content);

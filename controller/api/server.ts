@@ -376,7 +376,11 @@ class Handler {
   }
 
   /** The node learns the cause of a failure, as people read it in the reason of its instance or route. */
-  async #secrets({ nodeId, spiffeId: actor }: Caller, asked: InstanceSecretsRequest | LoginRequest | RouteSecretRequest, log: Log): Promise<Answer> {
+  async #secrets(
+    { nodeId, spiffeId: actor }: Caller,
+    asked: InstanceSecretsRequest | LoginRequest | RouteSecretRequest,
+    log: Log,
+  ): Promise<Answer> {
     const { refusals, secrets } = this.#options;
     const read = (): Promise<object> => {
       if (!('service' in asked)) return secrets.ofRoute(nodeId, asked);

@@ -38,6 +38,11 @@ export class ClusterSecrets {
     return answers.map(({ version = '' }) => version);
   }
 
+  async fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }> {
+    const [{ variables = {}, version = '' } = {}] = await this.#ask(requestOf('fingerprints', content));
+    return { version, variables };
+  }
+
   async put(content: SecretContent, isNew = false): Promise<{ version: string; changed: boolean; unchecked?: string }> {
     const [{ changed = false, unchecked, version = '' } = {}] = await this.#ask(requestOf(isNew ? 'create' : 'set', content));
     return { version, changed, ...(unchecked !== undefined && { unchecked }) };

@@ -160,9 +160,12 @@ export interface RouteSecretAnswer {
   value: string;
 }
 
-/** What a person asks about one secret. `root` gives the certificate of the internal CA. `version` only computes the version of `value`, which is in base64. */
+/**
+ * What a person asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64. `root` gives the
+ * certificate of the internal CA.
+ */
 export interface SecretsRequest {
-  action: 'version' | 'create' | 'set' | 'read' | 'delete' | 'root';
+  action: 'version' | 'fingerprints' | 'create' | 'set' | 'read' | 'delete' | 'root';
   scope: string;
   name: string;
   value?: string;
@@ -178,6 +181,7 @@ export interface PublicKeyRequest {
 
 export interface SecretsAnswer {
   version?: string;
+  variables?: Record<string, string>;
   changed?: boolean;
   /** Why a registry login was saved without a check. */
   unchecked?: string;

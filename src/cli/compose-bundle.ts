@@ -1,5 +1,6 @@
 // Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
 // registries what the images declare.
+import { isUtf8 } from 'node:buffer';
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
@@ -7,6 +8,7 @@ import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/errors.ts';
+import { largestSecretBytes } from '#model/secrets.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { volumesIn } from '#registry/protocol.ts';
@@ -23,15 +25,14 @@ export interface ComposeFlags {
 
 const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 
-/** A file of this machine, with its text if that is small enough; undefined if nothing has this path. */
+/** A file of this machine, with its content if that is small enough; undefined if nothing has this path. */
 export function readLocal(path: string): FoundFile | undefined {
   const found = statOf(path);
   if (found === 'unreadable') return { kind: 'other' };
   if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
-  const text = found.size <= largestFile ? readText(path) : undefined;
   const { gid, mode, uid } = found;
   const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
-  return { kind: 'file', ...permissions, ...(text !== undefined && { text }) };
+  return { kind: 'file', ...permissions, ...(found.size <= largestSecretBytes && contentOf(path)) };
 }
 
 /** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
@@ -43,9 +44,14 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
   }
 }
 
-function readText(path: string): string | undefined {
+/** Undefined if this user may not read the file. */
+function contentOf(path: string): Pick<FoundFile, 'base64' | 'text'> | undefined {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(path));
+    const bytes = readFileSync(path);
+    // The decoder drops a byte order mark.
+    const text = bytes.length <= largestFile && isUtf8(bytes) ? new TextDecoder().decode(bytes) : undefined;
+    const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
+    return { ...(text !== undefined && { text }), ...(!isExact && { base64: bytes.toString('base64') }) };
   } catch {
     return undefined;
   }

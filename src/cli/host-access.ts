@@ -4,6 +4,8 @@ import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/grants/requests.ts';
+import type { SecretsContext } from '#ops/secrets/context.ts';
+import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/access/describe-access.ts';
 import type { Terminal } from './context.ts';
 
@@ -26,7 +28,7 @@ export interface GrantFlags {
 /** Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is printed. */
 export function printRequests(print: (text: string) => void, requests: readonly AccessRequest[], isStored = false): void {
   for (const request of requests) {
-    const { access, executes, granted, is_seen: isSeen, later_revisions: isLater, placement, secrets = [], service } = request;
+    const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
     const { run } = executes;
     const where = [...(placement?.roles ?? []).map((role) => `the role ${role}`), ...(placement?.constraints ?? [])].join(', ');
     const program = run?.image ?? run?.command?.join(' ');
@@ -36,10 +38,14 @@ export function printRequests(print: (text: string) => void, requests: readonly 
       ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
       ...(run ? [`  The grant holds for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
       ...secrets.map((one) => `  ${describeSecret(one)}`),
-      ...(run && (isStored || request.is_stored) && !isSeen ? yamlLines(executes).map((line) => `    ${line}`) : []),
+      ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
     print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
   }
+}
+
+function listsSpec(request: AccessRequest, isStored: boolean): boolean {
+  return (isStored || request.is_stored === true) && !request.is_seen;
 }
 
 /** Each text stays on one line, so that it can't look like another field. */
@@ -54,17 +60,28 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
   return ask && /^y(es)?$/i.test((await ask(`${question} [y/N] `)).trim());
 }
 
+/** The request with the values of the variables that `printRequests` lists. */
+async function withValues(context: SecretsContext, request: AccessRequest, isStored = false): Promise<AccessRequest> {
+  const { executes, stack } = request;
+  if (!executes.run || !listsSpec(request, isStored)) return request;
+  return { ...request, executes: { ...executes, run: await revealVariables(context, executes.run, stack) } };
+}
+
 /** Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them. */
 export async function withConsent<R>(
-  terminal: Terminal,
+  context: SecretsContext & { terminal: Terminal },
   { allowHostAccess, isStored, laterRevisions = false }: GrantFlags & { isStored?: boolean },
   operation: (consent: Consent) => Promise<R>,
 ): Promise<R> {
+  const { terminal } = context;
   try {
     return await operation({ laterRevisions });
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
-    printRequests(terminal.err, thrown.requests, isStored);
+    // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would log the values.
+    const needsValues = thrown.mayGrant && !allowHostAccess;
+    const shown = needsValues ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored))) : thrown.requests;
+    printRequests(terminal.err, shown, isStored);
     if (!thrown.mayGrant || !(allowHostAccess || (await confirm(terminal, 'Grant this access?')))) throw thrown;
     return operation({ laterRevisions, confirmed: thrown.requests.map(({ id }) => id) }).catch((again: unknown) => {
       if (!(again instanceof GrantNeeded)) throw again;

@@ -3,6 +3,7 @@
 // are included whole.
 import { PhotonError } from '#model/errors.ts';
 import { isObject } from '#model/json.ts';
+import { largestSecretBytes } from '#model/secrets.ts';
 import { isImageId } from '#plan/shared/image.ts';
 import type { ImageBuild } from './build.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
@@ -70,10 +71,13 @@ export function packBundle(
   const read = (path: string): FoundFile | undefined => {
     const found = machine.read(path);
     if (!found) return undefined;
-    const { text, ...facts } = found;
+    const { base64, text, ...facts } = found;
     const packed: FoundFile = (bundle.files[path] ??= facts);
     // Of a mount that stays on the node, the conversion reads only whether it exists.
-    return text === undefined ? found : Object.defineProperty({ ...found }, 'text', { get: () => (packed.text = text) });
+    const watched = { ...facts };
+    if (text !== undefined) Object.defineProperty(watched, 'text', { get: () => (packed.text = text) });
+    if (base64 !== undefined) Object.defineProperty(watched, 'base64', { get: () => (packed.base64 = base64) });
+    return watched;
   };
   const resolve = (directory: string, path: string): string => resolvePath(directory, path, () => (bundle.home = machine.home));
   const conversion = convertCompose({
@@ -118,8 +122,9 @@ const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/
 const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) => isObject(value) && Object.values(value).every(isValid);
 
 function isFile(value: unknown): boolean {
-  const { kind, text = '' } = isObject(value) ? value : {};
-  return (kind === 'file' || kind === 'directory' || kind === 'other') && isText(text) && text.length <= largestFile;
+  const { base64 = '', kind, text = '' } = isObject(value) ? value : {};
+  const isSmall = isText(text) && text.length <= largestFile && isText(base64) && Buffer.byteLength(base64, 'base64') <= largestSecretBytes;
+  return (kind === 'file' || kind === 'directory' || kind === 'other') && isSmall;
 }
 
 const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean, expected: string]> = {
@@ -129,7 +134,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   env_files: [isTexts, 'a list of names'],
   profiles: [isTexts, 'a list of names'],
   variables: [isMapOf(isText), 'texts by name'],
-  files: [isMapOf(isFile), '{kind, text, mode, owner} by path, each with at most 256 KiB'],
+  files: [isMapOf(isFile), '{kind, text, base64, mode, owner} by path, with at most 256 KiB of text and 500 KiB in base64'],
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
   image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],

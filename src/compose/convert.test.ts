@@ -125,8 +125,8 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
       files: [
         { path: '/inline', content: 'hello' },
         { path: '/etc/app.conf', content: 'x=1', mode: '0440' },
-        { path: '/variable', content: 'Bonn' },
       ],
+      secrets: [{ name: 'config.variable', target: '/variable' }],
     },
   ],
   ['ports: ["8080:80"]', { publish: [{ host_port: 8080, port: 80 }] }],
@@ -271,7 +271,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['volumes: ["data:/a:z"]', /the mode z of \/a is ignored/],
   ['volumes: [{ type: volume, source: data, target: /a, volume: { subpath: b } }]', /subpath is refused/],
   ['configs: [nothing]', /configs.nothing is refused/],
-  ['secrets: [password]', /^compose.yaml:\d+: web: secrets.password: each machine that runs the app needs \/app\/password$/],
+  ['secrets: [nothing]', /secrets.nothing is refused: it is not in the top-level secrets/],
   ['ports: ["127.0.0.1::80"]', /the published port 80 is ignored: on a loopback address it needs a number/],
   ['ports: ["8080:80", "8080:81"]', /is refused: it is the same port of the node .*: 8080\/tcp on all addresses/],
   ['ports: ["8000-8002:80-81"]', /the published port 8000-8002 is refused: it must have as many ports as 80-81/],

@@ -20,7 +20,7 @@ import { withRestartPolicy } from './lifecycle.ts';
 import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
 import { networkFieldsOf } from './networks.ts';
 import { withPorts, withUdpPorts } from './ports.ts';
-import type { Piece, Project, Scope } from './scope.ts';
+import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
 
 export interface ComposeInput {
@@ -42,6 +42,8 @@ export interface ComposeInput {
   built?: ReadonlySet<string>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
   stack?: string;
+  /** The caller stores the secrets, so they get names that no person can use. */
+  isDeployment?: boolean;
   /** Also create the policies that let the services call each other in a cluster of this environment. */
   environment?: MTLSPolicy['environment'];
 }
@@ -55,6 +57,8 @@ export interface Conversion {
   /** In the order in which they must run. */
   builds: ImageBuild[];
   relative: RelativePath[];
+  /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
+  secrets: GivenSecret[];
 }
 
 interface Draft {
@@ -83,9 +87,9 @@ export function convertCompose(input: ComposeInput): Conversion {
   const isRefused = findings.some(({ effect }) => effect === 'refused');
   const relative = [...(project?.relative.values() ?? [])];
   const inactive = project?.inactive ?? [];
-  if (isRefused) return { services: [], policies: [], builds: [], inactive, relative, findings };
+  if (isRefused) return { services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { services, policies, builds, inactive, relative, findings };
+  return { services, policies, builds, inactive, relative, secrets: [...(project?.secrets.values() ?? [])], findings };
 }
 
 function loadProject(input: ComposeInput, report: Report): Project | undefined {
@@ -119,6 +123,8 @@ function loadProject(input: ComposeInput, report: Report): Project | undefined {
     built: input.built ?? new Set(),
     directory,
     relative: new Map(),
+    secrets: new Map(),
+    isDeployment: input.isDeployment === true,
     places: input.places,
     names: namesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),

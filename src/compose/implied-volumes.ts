@@ -3,6 +3,7 @@
 // without a name counts as one of the image, unless another service shares it.
 import type { Run } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
+import { secretPathOf } from '#model/secrets.ts';
 import { unmountedPaths } from '#model/slot-volumes.ts';
 import { itemsOf, textOf } from './file/part.ts';
 import { slotVolume, volumePrefix } from './mounts.ts';
@@ -30,9 +31,10 @@ export function withImpliedVolumes(
 ): Run {
   const { run = {} } = record;
   const { volumes: own = [], ...rest } = run;
-  const [volumes, files] = [[...own], [...(run.files ?? [])]];
+  const [volumes, files, secrets] = [[...own], [...(run.files ?? [])], [...(run.secrets ?? [])]];
   const targets = (): string[] => [
-    ...[...volumes, ...(run.secret_files ?? [])].map(({ target }) => target),
+    ...volumes.map(({ target }) => target),
+    ...secrets.flatMap((one) => secretPathOf(one) ?? []),
     ...[...files, ...(run.tmpfs ?? [])].map(({ path }) => path),
   ];
   const isFree = (target: string): boolean => !targets().map(normalizePath).includes(normalizePath(target));
@@ -54,6 +56,9 @@ export function withImpliedVolumes(
     for (const { per_slot: _perSlot, ...volume } of theirs.volumes ?? [])
       if (isFree(volume.target)) volumes.push({ ...volume, ...(mode === 'ro' && { read_only: true }) });
     files.push(...(theirs.files ?? []).filter(({ path }) => isFree(path)));
+    // Docker Compose mounts only those with a file.
+    const isMount = (secret: string): boolean => scope.project.secrets.get(secret)?.path !== undefined;
+    secrets.push(...(theirs.secrets ?? []).filter((one) => isMount(one.name) && isFree(one.target ?? '')));
   }
   const { keptBy = [], paths } = imageOf(record);
   const wasKept = keptBy.includes(scope.project.names.get(scope.service)?.record ?? '');
@@ -73,5 +78,6 @@ export function withImpliedVolumes(
     ...(isKept && { image_volumes: volumePrefix(scope) }),
     ...(added.length > 0 && { volume_paths: [...(run.volume_paths ?? []), ...added] }),
     ...(files.length > 0 && { files }),
+    ...(secrets.length > 0 && { secrets }),
   };
 }

@@ -2,6 +2,7 @@
 import type { Run, Service } from '#model/generated.ts';
 import { isNetworkFile, networkFilesOf } from '#model/joins.ts';
 import { normalizePath } from '#model/path.ts';
+import { secretPathOf } from '#model/secrets.ts';
 import { cycleOf } from '#plan/cluster/services/dependencies.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
 import type { Piece, Project, Rule, Scope } from './scope.ts';
@@ -101,11 +102,11 @@ function asTarget(service: Service, all: readonly Service[]): Service {
 function runOfJoiner(service: Service, all: readonly Service[]): Run {
   const [, ...targets] = withTargets(service, all, ({ run }) => run?.join?.network === true);
   let { run = {} } = service;
-  for (const { files = [], secret_files: secrets = [], volumes = [] } of targets.map((one) => one.run ?? {})) {
+  for (const { files = [], secrets = [], volumes = [] } of targets.map((one) => one.run ?? {})) {
     const own = networkFilesOf(run);
     const isNew = (path: string): boolean => isNetworkFile(path) && !own.includes(normalizePath(path));
     for (const one of files) if (isNew(one.path)) run = { ...run, files: [...(run.files ?? []), one] };
-    for (const one of secrets) if (isNew(one.target)) run = { ...run, secret_files: [...(run.secret_files ?? []), one] };
+    for (const one of secrets) if (isNew(secretPathOf(one) ?? '')) run = { ...run, secrets: [...(run.secrets ?? []), one] };
     for (const one of volumes) if (isNew(one.target)) run = { ...run, volumes: [...(run.volumes ?? []), one] };
   }
   return run;

@@ -69,10 +69,3 @@ test('both records name a volume without a name that volumes_from shares', () =>
   const shared = { source: volumeAt('app_db', '/data'), target: '/data' };
   assert.deepEqual([runs['db']?.volumes, runs['backup']?.volumes], [[{ ...shared, per_slot: true }], [shared]]);
 });
-
-test('a file that others cannot read keeps its mode and owner, and a note says that it goes into the store', () => {
-  const restricted = { mode: '0600', owner: '1000:100' };
-  const { lines, runs } = convert(web('"./key:/key:ro"'), { '/app/key': { kind: 'file', text: 'k', ...restricted } });
-  assert.deepEqual(runs['web']?.files, [{ path: '/key', content: 'k', ...restricted }]);
-  assert.match(lines.join(), /keeps its mode 0600, but its content goes into the store/);
-});

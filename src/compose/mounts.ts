@@ -1,11 +1,12 @@
-// Volumes, configs, secrets and tmpfs of compose files.
+// Volumes and tmpfs of compose files.
 import type { Run } from '#model/generated.ts';
 import { volumeAt } from '#model/slot-volumes.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';
-import { bytesOf, type Piece, type Project, type Rule, type Scope } from './scope.ts';
+import { bytesOf, joinRuns, type Piece, type Project, type Rule, type Scope } from './scope.ts';
+import { bytesOfFile, isPrivate, privateFile } from './secrets.ts';
 
 interface Mount {
   type: string;
@@ -15,7 +16,7 @@ interface Mount {
   mustExist?: boolean;
 }
 
-export const volumes: Rule = (part, scope) => joined(itemsOf(part).map((item) => volumeOf(item, scope)));
+export const volumes: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => volumeOf(item, scope)));
 
 /** The beginning of the names of a service's volumes that have none in the compose file. */
 export function volumePrefix({ project, service }: Scope): string {
@@ -25,12 +26,6 @@ export function volumePrefix({ project, service }: Scope): string {
 /** A volume without a name in the compose file. */
 export function slotVolume(target: string, scope: Scope): NonNullable<Run['volumes']>[number] {
   return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
-}
-
-function joined(runs: readonly Run[]): Piece {
-  const all = <T>(pick: (run: Run) => T[] | undefined): T[] => runs.flatMap((run) => pick(run) ?? []);
-  const lists = { volumes: all((run) => run.volumes), files: all((run) => run.files), tmpfs: all((run) => run.tmpfs) };
-  return { run: Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) };
 }
 
 function mountOf(item: Part, { report }: Scope): Mount {
@@ -106,7 +101,7 @@ function namedVolume(name: string, item: Part, { project, report }: Scope): { so
   };
 }
 
-/** A text file beside the compose file becomes part of the record, so that each machine has it, unless an app can write to it. */
+/** Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as text, part of the record. */
 function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
   const { files, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
@@ -116,12 +111,16 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   }
   const found = files.read(path);
   const isBeside = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
-  const content = isBeside ? found?.text : undefined;
   const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
   const place = isRelative ? places?.get(path) : undefined;
   const isLeftHere = isRelative && places !== undefined && !place;
-  if (found && content !== undefined && !place && isReadOnly)
-    return { files: [{ path: target, content, ...permissionsOf(found, item, source, scope) }] };
+  if (found && isBeside && !place && isReadOnly) {
+    const { mode, text } = found;
+    const value = isPrivate(found) && bytesOfFile(found);
+    if (value)
+      return { secrets: [{ ...privateFile({ ...found, path, relative: relativeName(path, scope.project) }, value, scope), target }] };
+    if (text !== undefined) return { files: [{ path: target, content: text, ...(mode !== undefined && { mode }) }] };
+  }
   if (isRelative) addRelative(path, found, !isReadOnly, scope.project);
   if (isLeftHere) scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
   const { constraint: _constraint, ...placed } = { source: path, ...place };
@@ -130,11 +129,16 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   return { volumes: [{ ...placed, target, ...(isReadOnly && { read_only: true }), ...(isNeeded && { must_exist: true }) }] };
 }
 
-function addRelative(path: string, found: FoundFile | undefined, isWritten: boolean, { directory, relative }: Project): void {
+function relativeName(path: string, { directory }: Project): string {
   const [from, to] = [directory, path].map((one) => one.split('/').filter(Boolean)) as [string[], string[]];
   const differs = from.findIndex((part, at) => part !== to[at]);
   const up = differs < 0 ? ['.'] : from.slice(differs).map(() => '..');
-  const name = [...up, ...to.slice(differs < 0 ? from.length : differs)].join('/');
+  return [...up, ...to.slice(differs < 0 ? from.length : differs)].join('/');
+}
+
+function addRelative(path: string, found: FoundFile | undefined, isWritten: boolean, project: Project): void {
+  const { relative } = project;
+  const name = relativeName(path, project);
   relative.set(path, { path, name, ...(found && { kind: found.kind }), isWritten: isWritten || relative.get(path)?.isWritten === true });
 }
 
@@ -144,15 +148,6 @@ export function withConstraints(piece: Piece, { places }: Project): Piece {
   const added = used.flatMap(({ constraint }) => constraint ?? []);
   if (added.length === 0) return piece;
   return { ...piece, placement: { ...piece.placement, constraints: [...new Set([...(piece.placement?.constraints ?? []), ...added])] } };
-}
-
-/** The owner counts only if others can't read the file: it would change the revision with each person who deploys. */
-function permissionsOf({ mode, owner }: FoundFile, at: Part, name: string, { report }: Scope): Pick<FoundFile, 'mode' | 'owner'> {
-  if (mode === undefined) return {};
-  if (/[4-7]$/.test(mode)) return { mode };
-  const why = `it keeps its mode ${mode}, but its content goes into the store, where every reader sees it; to avoid that, use secrets`;
-  report('note', at, `the file ${name}`, why);
-  return { mode, ...(owner !== undefined && { owner }) };
 }
 
 export const tmpfs: Rule = (part, scope) => ({
@@ -168,71 +163,6 @@ export const tmpfs: Rule = (part, scope) => ({
         ...(size !== undefined && { size_bytes: bytesOf({ ...item, value: size }, 'tmpfs', scope) }),
         ...(others.length > 0 && { options: others }),
       };
-    }),
-  },
-});
-
-/** Where the content of a config or secret comes from. */
-function definitionOf(item: Part, section: 'configs' | 'secrets', { project, report }: Scope) {
-  const grant = fieldsOf(item);
-  const name = textOf(grant.get('source') ?? item);
-  const definition = fieldsOf(fieldsOf(project.model).get(section)).get(name);
-  if (!definition) report('refused', item, `${section}.${name}`, `it is not in the top-level ${section}`);
-  for (const key of ['uid', 'gid']) {
-    const owner = grant.get(key);
-    if (owner) report('ignored', owner, `${section}.${key}`, 'the owner of the file is the user of the agent');
-  }
-  for (const [key, option] of fieldsOf(definition))
-    if (!['file', 'content', 'environment', 'external', 'name'].includes(key) && !key.startsWith('x-'))
-      report(key === 'labels' ? 'ignored' : 'refused', option, `${section}.${name}.${key}`, 'only the content reaches the container');
-  return { name, target: textOf(grant.get('target')), mode: grant.get('mode'), keys: fieldsOf(definition), at: definition ?? item };
-}
-
-export const configs: Rule = (part, scope) => ({
-  run: {
-    files: itemsOf(part).flatMap((item) => {
-      const { at, keys, mode, name, target } = definitionOf(item, 'configs', scope);
-      const file = keys.get('file');
-      const variable = keys.get('environment');
-      const found = file && scope.project.files.read(scope.project.files.resolve(file.source.directory, textOf(file)));
-      const content = file
-        ? found?.text
-        : variable
-          ? scope.project.variables.get(textOf(variable))
-          : keys.has('content')
-            ? textOf(keys.get('content'))
-            : undefined;
-      if (content === undefined) {
-        if (keys.size > 0) scope.report('refused', at, `configs.${name}`, 'it needs a text file, content, or a variable that is set');
-        return [];
-      }
-      const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode).replace(/^0o?/, '');
-      return [
-        {
-          path: target || `/${name}`,
-          content,
-          ...(found && permissionsOf(found, file, textOf(file), scope)),
-          ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }),
-        },
-      ];
-    }),
-  },
-});
-
-/** The store must not have secrets, so they stay files of the machines. */
-export const secrets: Rule = (part, scope) => ({
-  run: {
-    secret_files: itemsOf(part).flatMap((item) => {
-      const { at, keys, mode, name, target } = definitionOf(item, 'secrets', scope);
-      const file = keys.get('file');
-      if (!file) {
-        if (keys.size > 0) scope.report('refused', at, `secrets.${name}`, 'only secrets with a file are supported; write it to one');
-        return [];
-      }
-      if (mode) scope.report('ignored', mode, 'secrets.mode', 'the file keeps the mode that it has on the machine');
-      const source = scope.project.files.resolve(file.source.directory, textOf(file));
-      scope.report('note', file, `secrets.${name}`, `each machine that runs the app needs ${source}`);
-      return [{ source, target: target.startsWith('/') ? target : `/run/secrets/${target || name}` }];
     }),
   },
 });

@@ -1,5 +1,5 @@
 // What the rules for the keys of a service get and return.
-import type { Service } from '#model/generated.ts';
+import type { Run, Service } from '#model/generated.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
@@ -7,6 +7,14 @@ import type { Files } from './file/load.ts';
 import { type Fields, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
 import { isObject } from '#model/json.ts';
+
+/** A secret whose value the compose files give. */
+export interface GivenSecret {
+  name: string;
+  value: Buffer;
+  /** Of the file with the value, which Docker Compose would mount. */
+  path?: string;
+}
 
 export interface Project {
   /** Part of the names of volumes and images, as with Docker. */
@@ -25,7 +33,10 @@ export interface Project {
   built: ReadonlySet<string>;
   /** By absolute path. The rule for `volumes` adds to it. */
   relative: Map<string, RelativePath>;
+  /** By name. The rules for `volumes`, `configs` and `secrets` add to it. */
+  secrets: Map<string, GivenSecret>;
   /** As in `ComposeInput`. */
+  isDeployment: boolean;
   places: ReadonlyMap<string, Place> | undefined;
   /** Of the first compose file. */
   directory: string;
@@ -55,6 +66,11 @@ export function joinPieces(a: unknown, b: unknown): unknown {
   const joined = new Map(Object.entries(a));
   for (const [name, value] of Object.entries(b)) joined.set(name, joined.has(name) ? joinPieces(joined.get(name), value) : value);
   return Object.fromEntries(joined);
+}
+
+/** The mounts of several entries of a key. */
+export function joinRuns(runs: readonly Run[]): Piece {
+  return { run: runs.reduce((all, run) => joinPieces(all, run) as Run, {}) };
 }
 
 const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 0.001, s: 1, m: 60, h: 3600 }));

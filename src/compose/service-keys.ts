@@ -10,10 +10,11 @@ import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/
 import { healthcheck } from './health.ts';
 import { networkMode, pid } from './joins.ts';
 import { dependsOn, links, restart } from './lifecycle.ts';
-import { configs, secrets, tmpfs, volumes } from './mounts.ts';
+import { tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
 import { ports } from './publish.ts';
 import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf } from './scope.ts';
+import { configs, reportReadable, secrets } from './secrets.ts';
 import { unsupported } from './unsupported.ts';
 
 const texts = (part: Part): string[] => itemsOf(part).map(textOf);
@@ -166,6 +167,7 @@ export function piecesOf(scope: Scope): [part: Part, piece: Piece][] {
     const [effect, why] = unsupported.get(key) ?? [];
     if (effect !== undefined && why !== undefined) scope.report(effect, part, key, why);
   }
+  reportReadable(scope);
   return [...rules].flatMap(([key, rule]) => {
     const part = scope.keys.get(key);
     return part ? [[part, rule(part, scope)]] : [];

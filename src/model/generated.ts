@@ -887,6 +887,12 @@ export interface SecretUse {
    */
   env?: string;
   /**
+   * `stack deploy` writes it: the variables that the app gets from this secret, each with a keyed fingerprint of its value.
+   */
+  variables?: {
+    [k: string]: string;
+  };
+  /**
    * Path of the file: absolute, or relative to /run/secrets. Default: the name.
    */
   target?: string;

@@ -71,11 +71,12 @@ export function secretTitle(id: SecretId): string {
 
 /** One form for all lists that mean the same: sorted, with the target of each file, and without other defaults or unknown fields. */
 export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
-  const resolved = uses.map(({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, version }) => ({
+  const resolved = uses.map(({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, variables, version }) => ({
     name,
     ...(version !== undefined && { version }),
     ...(env !== undefined && { env }),
-    ...((env === undefined || target !== undefined) && { target: target ?? name }),
+    ...(variables && { variables }),
+    ...(((env === undefined && !variables) || target !== undefined) && { target: target ?? name }),
     ...(mode !== undefined && { mode }),
     ...(uid !== undefined && { uid }),
     ...(gid !== undefined && { gid }),
@@ -94,7 +95,8 @@ export function secretPathOf(use: SecretUse): string | undefined {
   return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
 }
 
-const placeOf = ({ env, name, target }: SecretUse): string => (env === undefined ? (target ?? name) : `=${env}`);
+const placeOf = ({ env, name, target, variables }: SecretUse): string =>
+  variables ? `==${name}` : env === undefined ? (target ?? name) : `=${env}`;
 const restarts = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
 
 /** Whether it is a file that changes while the app runs. */
@@ -116,4 +118,45 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
     return version === undefined || version === use.version ? use : { ...use, version };
   });
   return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
+}
+
+const ofDeployment = 'compose.';
+
+/** The name of a secret that `stack deploy` writes and deletes. No person can create one with such a name. */
+export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
+  return `${ofDeployment}${kind}.${name}`;
+}
+
+export function isOfDeployment(name: string): boolean {
+  return name.startsWith(ofDeployment);
+}
+
+/** The value of a secret with `variables`. Their order does not change it. */
+export function encodeVariables(variables: Readonly<Record<string, string>>): Buffer {
+  return Buffer.from(JSON.stringify(Object.entries(variables).sort(([a], [b]) => (a < b ? -1 : 1))));
+}
+
+const mostVariables = 1024;
+
+/** The reverse of `encodeVariables`. Undefined for any other value. */
+export function decodeVariables(value: Buffer): Map<string, string> | undefined {
+  try {
+    const entries: unknown = JSON.parse(value.toString());
+    const isPair = (one: unknown): boolean =>
+      Array.isArray(one) && one.length === 2 && one.every((part) => typeof part === 'string' && !part.includes('\0'));
+    return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair) ? new Map(entries) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Only the variables that the record lists, because its validation and its grant cover no others. Throws `process_failed` if one is missing. */
+export function listedVariables({ name, variables }: SecretUse, value: Buffer): [name: string, text: string][] {
+  if (!variables) return [];
+  const all = decodeVariables(value);
+  return Object.keys(variables).map((variable) => {
+    const text = all?.get(variable);
+    if (text !== undefined) return [variable, text];
+    throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, { next: 'Deploy the stack again' });
+  });
 }

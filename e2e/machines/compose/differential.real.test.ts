@@ -19,7 +19,9 @@ const differences: Readonly<Record<string, RegExp>> = {
   '`/etc/resolv.conf`': /: mount \/etc\/resolv.conf$/,
   '`/tmp`': /^hardened: mount \/tmp$/,
   swap: /^deployed: swap$/,
+  '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
+const password = 'swordfish-4711';
 const seen = new Set<string>();
 
 /** By `SERVICE: FACT`. */
@@ -85,12 +87,13 @@ async function prepare(runner: Runner, project: string): Promise<void> {
     `printf '%s\\n' FROM_FILE=file 'QUOTED="a b" # comment' 'COMMENTED= # comment' >variables.env; echo other.key=value >labels.env
     mkdir present shown; echo text | tee present/file shown/file public private writable token
     printf '%s\\n' 'FROM localhost/probe:1' 'ARG TEXT' 'ENV BUILT=$TEXT' >present/Dockerfile
-    chmod 600 private; chmod 666 writable`,
+    printf 'key\\000\\377\\r\\n' >keystore; chown 1000:50 keystore
+    chmod 600 private; chmod 640 keystore; chmod 666 writable`,
   );
 }
 
 function inProject(runner: Runner, project: string, line: string, version = 1): Promise<string> {
-  const variables = `VERSION=${version} MACHINE=${cluster.first.ip} OUTSIDE=${cluster.machine(2).ip}`;
+  const variables = `VERSION=${version} PASSWORD=${password} MACHINE=${cluster.first.ip} OUTSIDE=${cluster.machine(2).ip}`;
   const settings = `PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
   return cluster.first.must(`cd /srv/${runner.name}/${project}; export ${variables} ${settings}; ${line}`);
 }
@@ -158,6 +161,20 @@ test('mounts have the same content, owner and mode; the same signal stops a cont
     return factsOf(runner, 'data', report);
   });
   assert.equal(facts.get('named: kept /data'), 'version 1 on a new host USR1');
+});
+
+test('secrets and variables have the same bytes, owner and mode, and no file of the store has their values', async () => {
+  const facts = await compare('secrets', async (runner) => {
+    await inProject(runner, 'secrets', runner.up('secrets'));
+    const bytes = `docker exec --user 0 $id sh -c 'for path in $SEE; do echo bytes $path=$(base64 $path); done'`;
+    return factsOf(runner, 'secrets', `${bytes}; ${report} | tr -cd '\\n -~'`);
+  });
+  assert.deepEqual([facts.get('files: bytes /keystore'), facts.get('variables: variable PASSWORD')], [btoa('key\0\xff\r\n'), password]);
+  const filesWith = async (text: string): Promise<string> =>
+    (await cluster.first.run(`grep -rl ${text} /var/lib/photoncloud-store`)).stdout;
+  assert.notEqual(await filesWith('compose.env.secrets-variables'), '');
+  assert.equal(await filesWith(password), '');
+  assert.deepEqual(JSON.parse((await cluster.admin.ctl(['secret', 'list', '--stack', 'secrets', '-o', 'json'])).stdout), []);
 });
 
 test('the same names and ports answer', async () => {

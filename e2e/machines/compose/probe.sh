@@ -30,7 +30,8 @@ fact interfaces "$(ls /sys/class/net | grep -c '^eth\|^docker')"
 fact root "$(awk '$5 == "/" { print substr($6, 1, 2) }' /proc/$$/mountinfo)"
 fact shm "$(df -k /dev/shm | awk 'NR == 2 { print $2 }')"
 tr '\0\n' '\n ' </proc/$$/environ | sed 's/^/variable /'
-awk '$5 !~ "^/(proc|sys|dev)(/|$)|^/$" { print "mount " $5 "=" $6 }' /proc/$$/mountinfo
+# A read-only mount updates no access time, whatever its option says.
+awk '$6 ~ /^ro/ { sub(/,relatime/, "", $6) } $5 !~ "^/(proc|sys|dev)(/|$)|^/$" { print "mount " $5 "=" $6 }' /proc/$$/mountinfo
 
 for path in $SEE; do
   if [ -d "$path" ]; then content=$(ls "$path"); elif [ -f "$path" ]; then content=$(cat "$path" 2>&1); else content=; fi

@@ -54,7 +54,7 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
 }
 
 async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
-  const written = await withConsent(context.terminal, flags, (consent) => applyDocuments(context, { sources, ...consent }));
+  const written = await withConsent(context, flags, (consent) => applyDocuments(context, { sources, ...consent }));
   printWritten(context, written);
   return finishWrite(context, written, timeoutMs);
 }

@@ -26,7 +26,7 @@ export function addComposeCommands(
 ): void {
   const compose = program.command('compose').description('use compose files');
   composeOptions(compose.command('convert').description('print the records for compose files, for apply; needs no store'))
-    .option('--stack <name>', 'print the records that stack deploy NAME would write')
+    .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
     .addOption(
       new Option(
         '--environment <name>',

@@ -40,8 +40,7 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
     const write = (consent: Consent) => writeEdit(context, { ...target, ...consent, base, source: { file, text } });
-    const result =
-      text === before ? { ...record, changed: false } : await withConsent(context.terminal, { ...flags, isStored: true }, write);
+    const result = text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
     printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
   } catch (thrown) {
     if ((await readFile(file, 'utf8').catch(() => before)) === before) await rm(dir, { recursive: true });

@@ -52,9 +52,7 @@ async function list(context: Context): Promise<number> {
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
-  const written = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
-    addGrant(context, { services, ...consent }),
-  );
+  const written = await withConsent(context, { ...flags, isStored: true }, (consent) => addGrant(context, { services, ...consent }));
   const shown = written.filter(({ action }) => action !== 'unchanged');
   if (shown.length === 0)
     for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);

@@ -29,7 +29,7 @@ export function addPutCommand(program: Command, action: Action, stdin: () => Pro
         // Refuses a wrong kind before it waits for stdin.
         const kind = writableKind(name, force, 'write');
         const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
-        const written = await withConsent(context.terminal, flags, (consent) => putRecord(context, { ...input, ...consent }));
+        const written = await withConsent(context, flags, (consent) => putRecord(context, { ...input, ...consent }));
         printWritten(context, written);
         return exitCodeOf(written);
       }),

@@ -71,7 +71,7 @@ function finish(context: Context, result: Changed, texts: { done: string; alread
 }
 
 async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
-  const result = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
+  const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
     undoRollout(context, { service, toRevision, ...consent }),
   );
   return finishChanges(context, result, describeUndone, waitMs);

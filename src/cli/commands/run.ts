@@ -54,7 +54,7 @@ function parseEntrypoint(text: string): string[] {
 async function run(context: Context, input: Omit<OneOffInput<WebSocket>, 'id'>, allowHostAccess: boolean): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
-  const ended = await withConsent(context.terminal, { allowHostAccess, isStored: true }, (consent) =>
+  const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
     follow(runOnce(context, { ...input, ...consent, id }), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });

@@ -105,7 +105,7 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
       .action(
         action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
           const { value } = await readContent(context, host, { ...source, args, name, stack });
-          const written = await withConsent(context.terminal, { allowHostAccess }, (consent) =>
+          const written = await withConsent(context, { allowHostAccess }, (consent) =>
             setSecret(context, { name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
           );
           const lines = written.flatMap((one) =>

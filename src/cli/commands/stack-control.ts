@@ -1,11 +1,13 @@
-// stack stop|start|restart|rollback|logs: the verbs of Docker Compose for a stack, or for some of its services.
+// stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import type { Command } from '@commander-js/extra-typings';
-import { restartStack, rollbackStack, selectServices, startStack, stopStack } from '#ops/stacks/control.ts';
+import { exitCodes } from '#model/errors.ts';
+import { restartStack, rollbackStack, selectServices, stackVariables, startStack, stopStack } from '#ops/stacks/control.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
+import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';
-import { follow } from '#cli/output/result.ts';
+import { follow, printResult } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
 import { logOptions, logs } from './logs/index.ts';
 import { describeUndone, finishChanges } from './rollout.ts';
@@ -36,7 +38,7 @@ export function addStackControl(stacks: Command, action: Action): void {
     .addOption(waitFlag())
     .action(
       action(async (context, stack, { wait, ...flags }) => {
-        const results = await withConsent(context.terminal, { ...flags, isStored: true }, (consent) =>
+        const results = await withConsent(context, { ...flags, isStored: true }, (consent) =>
           shown(context, rollbackStack(context, { stack, ...consent })),
         );
         return finishChanges(context, results, describeUndone, wait);
@@ -48,6 +50,21 @@ export function addStackControl(stacks: Command, action: Action): void {
       return logs(context, subjects, options);
     }),
   );
+  stacks
+    .command('env <stack> [service...]')
+    .description('print the variables of a stack with their values; needs the role deployer, and is audited')
+    .action(
+      action(async (context, stack, services) => {
+        printResult(context, await shown(context, stackVariables(context, { stack, services })), (found) => {
+          const lines = found.flatMap(({ service, variables }) => [
+            `# ${service}`,
+            ...Object.entries(variables).map((one) => one.join('=')),
+          ]);
+          for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
+        });
+        return exitCodes.done;
+      }),
+    );
 }
 
 function shown<R>({ terminal }: Context, operation: AsyncGenerator<MessageEvent, R>): Promise<R> {

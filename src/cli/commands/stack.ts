@@ -107,7 +107,7 @@ async function deploy(
 ): Promise<number> {
   const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
-  const deployed = await withConsent(shown.terminal, flags, (consent) =>
+  const deployed = await withConsent(context, flags, (consent) =>
     followCompose(shown.terminal, deployStack(context, { ...input, ...consent }), consent.confirmed !== undefined),
   );
   if (!deployed) return exitCodes.invalid;

@@ -50,6 +50,11 @@ export function interpolate(text: string, context: Interpolation, depth = 0): st
   return result + text.slice(at);
 }
 
+/** The names of the variables in a text, also those in defaults. */
+export function variablesIn(text: string): string[] {
+  return [...text.matchAll(/\$(?:\$|\{?([A-Za-z_]\w*))/g)].flatMap(([, name]) => name ?? []);
+}
+
 /** The position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if there is none. */
 function closingBrace(text: string, start: number): number {
   let open = 0;

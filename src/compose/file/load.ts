@@ -13,6 +13,8 @@ export interface FoundFile {
   kind: 'file' | 'directory' | 'other';
   /** Undefined if the file is large or not text. */
   text?: string;
+  /** The bytes of a file that may become a secret, if `text` does not have them all. */
+  base64?: string;
   /** Of a file: `0644`. */
   mode?: string;
   /** `uid:gid`. */

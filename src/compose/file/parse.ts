@@ -2,6 +2,7 @@
 // Guarantees: any text may be passed. Aliases can't make a small file large.
 import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseAllDocuments, type Scalar, type YAMLMap } from 'yaml';
 import type { Report } from './findings.ts';
+import { variablesIn } from './interpolate.ts';
 import { type Fields, fieldsOf, isList, type Part, type Source } from './part.ts';
 
 const mostValues = 100_000;
@@ -50,7 +51,9 @@ class Reader {
     if (this.#size > mostValues || depth > mostNested) throw new RangeError('too many values');
     if (known) return { ...known.part, line };
     const at = { source: this.#source, line };
-    const part: Part = { ...at, value: this.#valueOf(node, at, depth), ...(node?.tag?.startsWith('!') && { tag: node.tag }) };
+    const variables = isScalar(node) && typeof node.value === 'string' ? variablesIn(node.value) : [];
+    const facts = { ...(node?.tag?.startsWith('!') && { tag: node.tag }), ...(variables.length > 0 && { variables }) };
+    const part: Part = { ...at, value: this.#valueOf(node, at, depth), ...facts };
     const anchor = isAlias(node) ? undefined : node?.anchor;
     if (anchor !== undefined) this.#anchors.set(anchor, { part, size: this.#size - before });
     return part;

@@ -15,6 +15,8 @@ export interface Part {
   readonly line: number;
   /** `!reset` and `!override` decide how a value changes that of a previous file. */
   readonly tag?: string;
+  /** Of a text: the names of the variables in it, before they were replaced. */
+  readonly variables?: readonly string[];
 }
 
 const noFields: Fields = new Map();

@@ -37,7 +37,7 @@ export function pushCommand(image: string, node: string): string {
   return `photoncloud-ctl image push ${image} --node ${node}`;
 }
 
-export function secretCommand(verb: 'create' | 'set', { name, scope }: SecretId): string {
+export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
   const stack = stackOfScope(scope);
   return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
 }

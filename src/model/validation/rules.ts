@@ -291,9 +291,10 @@ function checkPublish({ host_port: main, network, publish = [] }: Run, service: 
 function checkEnv(run: Run, service: Service, refuse: Refuse): void {
   const variables = [
     ...Object.entries(run.env ?? {}).map(([name, value]) => ({ path: `$.run.env.${name}`, name, value })),
-    ...(run.secrets ?? []).flatMap(({ env: name }, at) =>
-      name === undefined ? [] : { path: `$.run.secrets[${at}].env`, name, value: name },
-    ),
+    ...(run.secrets ?? []).flatMap(({ env, variables: listed = {} }, at) => [
+      ...(env === undefined ? [] : [{ path: `$.run.secrets[${at}].env`, name: env, value: env }]),
+      ...Object.keys(listed).map((name) => ({ path: childPath(`$.run.secrets[${at}].variables`, name), name, value: name })),
+    ]),
   ];
   refuseDuplicates(variables, ({ name }) => name, refuse, 'sets the same variable');
   for (const { name, path, value } of variables) {

@@ -30,6 +30,11 @@ export function checkSecrets(run: Run, others: readonly Mount[], refuse: Refuse)
 function checkUse(use: SecretUse, path: string, run: Run, refuse: Refuse): void {
   const { env, on_change: onChange, signal, target = '' } = use;
   if (signal !== undefined && onChange !== 'signal') refuse(`${path}.signal`, signal, 'signal', 'needs on_change: signal');
+  if (use.variables) {
+    for (const field of ['env', 'target', 'mode', 'uid', 'gid', 'on_change'] as const)
+      if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'has no effect with variables; leave it out');
+    return;
+  }
   if (env !== undefined) {
     for (const field of ['target', 'mode', 'uid', 'gid'] as const)
       if (use[field] !== undefined) refuse(`${path}.${field}`, use[field], 'env', 'is for files; leave it out, or leave out env');

@@ -258,6 +258,8 @@ describe('a service that breaks a rule across its fields is refused', () => {
         ['a path that leaves its directory', { target: 'a/../../b' }, 'target'],
         ['the path of a volume', { target: '/data' }, 'target'],
         ['the path of another one', { target: '/run/secrets/first' }, 'target'],
+        ["a variable of the agent's", { variables: { PHOTONCLOUD_NODE: '0'.repeat(16) } }, 'variables.PHOTONCLOUD_NODE'],
+        ['variables that change in place', { variables: {}, on_change: 'none' }, 'on_change'],
         ['a path below another one', { target: 'first/b' }, 'target'],
         ['a path of the runtime', { target: '/proc/self/attr' }, 'target'],
       ] as const

@@ -190,7 +190,9 @@ function requestOf(change: ServiceChange): AccessRequest {
   const executes = Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name)));
   const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
   const granted = terms.access.filter((one) => !beyond.includes(one));
-  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes, ...(secrets.length > 0 && { secrets }) };
+  const { stack } = change.after;
+  const about = { ...(secrets.length > 0 && { secrets }), ...(stack !== undefined && { stack }) };
+  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes, ...about };
 }
 
 async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {

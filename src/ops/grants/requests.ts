@@ -17,6 +17,8 @@ export interface AccessRequest extends GrantTerms {
   id: string;
   /** The part of `access` that the present grant has already. */
   granted: string[];
+  /** The stack of the service, which has its secrets. */
+  stack?: string;
   /** Apart from what the operator has just typed, `executes` is what another grant holds for. */
   is_seen?: true;
   /** `executes` comes from the store, and not from the operator's documents. */

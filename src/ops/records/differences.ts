@@ -15,8 +15,10 @@ export interface Difference {
 /** Differences in the order of the fields. Lists of equal length are compared entry by entry, others as a whole. */
 export function differences(before: unknown, after: unknown, path = '$'): Difference[] {
   if (sameJson(before, after)) return [];
-  if (Array.isArray(before) && Array.isArray(after) && before.length === after.length) {
-    return before.flatMap((part, at) => differences(part, after[at], childPath(path, at)));
+  // The first secret has the variables of a stack's service, which a whole list would hide.
+  if (Array.isArray(before) && Array.isArray(after) && (before.length === after.length || path === '$.run.secrets')) {
+    const longer = before.length < after.length ? after : before;
+    return longer.flatMap((_, at) => differences(before[at], after[at], childPath(path, at)));
   }
   if (isObject(before) && isObject(after)) {
     const names = [...new Set([...Object.keys(before), ...Object.keys(after)])];
@@ -27,11 +29,23 @@ export function differences(before: unknown, after: unknown, path = '$'): Differ
 
 /** One line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */
 export function describeDifference({ path, ...difference }: Difference): string {
+  const [, variable] = /^\$\.run\.secrets\[\d+\]\.variables(?:\.|(?=\[))(.+)/.exec(path) ?? [];
+  const verb = 'before' in difference ? ('after' in difference ? 'changed' : 'removed') : 'added';
+  // Its fingerprints say no more than this.
+  if (variable !== undefined) return `variable ${variable.replace(/^\[(.*)\]$/, '$1')} ${verb}`;
+  const listed = path.startsWith('$.run.secrets') ? listedIn(difference.before ?? difference.after, path.endsWith('.variables')) : [];
+  if (listed.length > 0) return `${path} ${verb}, with the variables ${listed.join(', ')}`;
   const [, name] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
   const text = (value: unknown): string => show(withoutPasswords(value, name, path.endsWith('.env')));
   if (!('before' in difference)) return `${path}: ${text(difference.after)} added`;
   if (!('after' in difference)) return `${path}: ${text(difference.before)} removed`;
   return `${path}: ${text(difference.before)} → ${text(difference.after)}`;
+}
+
+/** The names in `variables` of a part of `run.secrets`. */
+function listedIn(part: unknown, isVariables: boolean): string[] {
+  if (Array.isArray(part)) return part.flatMap((one) => listedIn(one, false));
+  return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];
 }
 
 /** `variable`: the name of the environment variable with this value. */

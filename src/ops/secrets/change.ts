@@ -1,8 +1,17 @@
 // Stores values of secrets, and writes their versions into the services that use them.
 // Guarantees: checks all services and their grants before it stores a value. The same call again completes an interrupted one.
+import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
-import { type SecretContent, type SecretId, secretKey, secretName, type SecretVersionId } from '#model/secrets.ts';
+import {
+  isOfDeployment,
+  type SecretContent,
+  type SecretId,
+  secretKey,
+  secretName,
+  secretTitle,
+  type SecretVersionId,
+} from '#model/secrets.ts';
 import { type Change, type PlannedChange, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
@@ -26,13 +35,19 @@ export interface SecretsPlan {
   changes: Change[];
 }
 
-/** Writes nothing. Throws as `planChanges` and `Secrets`. */
+/** Writes nothing. Throws `invalid_argument` for a secret of a deployment, and as `planChanges` and `Secrets`. */
 export async function planSecrets(
   context: OpContext,
   secrets: Secrets,
   contents: readonly SecretContent[],
   manifests: readonly Manifest[] = [],
 ): Promise<SecretsPlan> {
+  const reserved = contents.find(({ name }) => isOfDeployment(name));
+  if (reserved)
+    throw new PhotonError('invalid_argument', 'only stack deploy writes secrets whose names start with "compose."; nothing was written', {
+      where: secretTitle(reserved),
+      next: 'Change the compose files and deploy them, or choose another name',
+    });
   const versions = await secrets.versionsOf(contents);
   const values = await Promise.all(
     contents.map(async (content, at) => ({ ...content, version: versions[at] ?? '', current: await currentVersion(context, content) })),

@@ -6,6 +6,8 @@ import type { OpContext } from '#ops/context.ts';
 export interface Secrets {
   /** The version that each value has, or would get. Writes no secret. */
   versionsOf(contents: readonly SecretContent[]): Promise<string[]>;
+  /** As `versionsOf` for a value of `encodeVariables`, with a fingerprint of each variable. */
+  fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }>;
   /**
    * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
    * tried first, or `unchecked` says why not.

@@ -88,7 +88,7 @@ test("a deployment without a build grants no image id that a deployer wrote into
   await deploy('pid: host', { app: own });
   await deploy('pid: host, environment: [A=1]');
   const granted = await stored();
-  assert.deepEqual([granted?.run?.image, granted?.run?.env?.['A']], [own, '1']);
+  assert.deepEqual([granted?.run?.image, Object.keys(granted?.run?.secrets?.[0]?.variables ?? {})], [own, ['A']]);
   await putAs(context, key, { ...granted, run: { ...granted?.run, image: planted } });
   await assert.rejects(deploy('pid: host, environment: [A=1]'), /no grant covers the image of its last build/);
   await deploy('pid: host', { app: own });

@@ -10,6 +10,8 @@ import type { Consent } from '#ops/grants/requests.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import { entryOf } from '#ops/records/read.ts';
 import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
+import type { SecretsContext } from '#ops/secrets/context.ts';
+import { revealVariables } from '#ops/secrets/variables.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { rollbackTargets } from '#plan/stacks/rollback.ts';
@@ -36,6 +38,19 @@ export async function* selectServices(context: OpContext, { services = [], stack
     });
   });
   return services.length === 0 ? all.filter((one) => !isOneOff(one)) : [...new Set(named)];
+}
+
+/** The variables of these services and jobs. Throws as `revealVariables`. */
+export async function* stackVariables(
+  context: SecretsContext,
+  part: StackPart,
+): AsyncGenerator<MessageEvent, { service: string; variables: Record<string, string> }[]> {
+  const services = yield* selectServices(context, part);
+  return await inOrder(services, async ({ name, run = {}, stack }) => {
+    const { env = {}, secrets = [] } = await revealVariables(context, run, stack);
+    const all = [env, ...secrets.map(({ variables = {} }) => variables)];
+    return { service: name, variables: Object.fromEntries(all.flatMap((one) => Object.entries(one))) };
+  });
 }
 
 /** Those with permanent instances. Throws `invalid_argument` if another one is named. */

@@ -6,6 +6,8 @@ import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
+import { secretCommand } from '#model/reasons/commands.ts';
+import { scopeOf } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { documentOf } from '#ops/records/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
@@ -35,6 +37,7 @@ export async function* convertRecords(
   const input = {
     ...inputOf(bundle),
     built: new Set(built.keys()),
+    isDeployment: place !== undefined,
     ...(environment && { environment }),
     ...(stack !== undefined && { stack }),
   };
@@ -77,7 +80,15 @@ export async function* convertBundle(
     throw new PhotonError('invalid_argument', `${JSON.stringify(environment)} is not an environment`, {
       expected: 'dev, stg, prod or test',
     });
-  const { policies, services } = yield* convertRecords(input, []);
+  const { policies, secrets, services } = yield* convertRecords(input, []);
+  if (services.some(({ run }) => Object.keys(run?.env ?? {}).length > 0))
+    yield {
+      type: 'warning',
+      message: 'Every reader of the store sees run.env of these records; stack deploy encrypts the variables instead',
+    };
+  if (secrets.length > 0) yield { type: 'warning', message: 'Before you apply the records, create their secrets:' };
+  for (const { name, path = '-' } of secrets)
+    yield { type: 'warning', message: `  ${secretCommand('create', { scope: scopeOf(input.stack), name })} --from-file ${path}` };
   if (!environment && services.length > 1)
     yield { type: 'warning', message: 'If your cluster refuses calls without a policy, add --environment ENV to print policies too' };
   const documents = [...services.map(serviceDocument), ...policies.map((record) => documentOf('policy', { record, modRevision: 0 }))];

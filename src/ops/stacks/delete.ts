@@ -1,14 +1,16 @@
-// Deletes the services, jobs and policies of a stack. The data of its volumes stays.
+// Deletes the services, jobs and policies of a stack, and the secrets of its deployments. Its data and the secrets of people stay.
 import { count } from '#model/count.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, Volume } from '#model/generated.ts';
-import type { OpContext } from '#ops/context.ts';
+import { isOfDeployment } from '#model/secrets.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
+import type { SecretsContext } from '#ops/secrets/context.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { StackEvent } from './events.ts';
 import { findStack } from './records.ts';
+import { deleteUnused, secretNames } from './secrets.ts';
 
 /** Data of a deleted service that stays on a node; `id` is `SERVICE/SLOT`. */
 export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
@@ -19,7 +21,7 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 
 /** Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an `invalid_argument` that lists the services. */
 export async function* deleteStack(
-  context: OpContext,
+  context: SecretsContext,
   { force, stack }: { stack: string; force?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   const { policies, services } = yield* findStack(context, stack);
@@ -30,7 +32,12 @@ export async function* deleteStack(
       next: 'To delete them, add --force. The data in their volumes stays',
     });
   const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
+  const secrets = await secretNames(context, stack);
+  records.push(...(yield* deleteUnused(context, stack, secrets)));
   yield { type: 'deleted', records };
+  const created = secrets.filter((name) => !isOfDeployment(name));
+  if (created.length > 0)
+    yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };
   const volumes = (await listKind(context, 'volume')).flatMap((one) => (entryOf(one)?.record as Volume | undefined) ?? []);
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };

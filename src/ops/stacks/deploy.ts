@@ -35,6 +35,7 @@ import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { readStack, type StackRecords } from './records.ts';
+import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 
 /** The input of `deployStack` and `diffStack`. */
 export interface DeployInput extends Consent {
@@ -47,7 +48,7 @@ export interface DeployInput extends Consent {
 async function* planStack(
   context: StackContext,
   { bundle, prune, stack }: DeployInput,
-): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed }> {
+): AsyncGenerator<StackEvent, { changes: Change[]; present: StackRecords; left: Leftovers; placed: Placed; secrets: PlannedSecret[] }> {
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
@@ -60,13 +61,17 @@ async function* planStack(
     return placed.places;
   });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
-  const desired = { ...converted, policies: [...converted.policies, ...policiesBetween(converted.services, others, environment)] };
-  const changes = await planChanges(context, manifestsOf(context, stack, desired));
+  const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
+  const policies = [...converted.policies, ...policiesBetween(converted.services, others, environment)];
+  const desired = { ...converted, services: protectedServices, policies };
+  const supplied = secrets.map(({ value: _value, ...id }) => id);
+  const changes = await planChanges(context, manifestsOf(context, stack, desired), { supplied });
   refuseForeign(stack, changes);
   return {
     changes,
     present,
     placed,
+    secrets,
     left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
   };
 }
@@ -82,14 +87,14 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 
 /**
  * Returns the written records, the current run of each job, and the deleted records; stops after a step in which one has an `error`.
- * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none, and
- * `GrantNeeded`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to another stack or to none,
+ * `GrantNeeded`, and as `protectValues`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, placed, present } = yield* planStack(context, input);
+  const { changes, left, placed, present, secrets } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(subjectOf), options);
   const { built = {} } = input.bundle;
@@ -105,6 +110,9 @@ export async function* deployStack(
     );
   }
   yield* sendDirectories(context, placed.transfers);
+  // Before the write: a secret that another deployment adds meanwhile is not unused.
+  const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
+  await putSecrets(context, input.stack, secrets);
   const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
   if (!isComplete(written)) return written;
   for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))
@@ -114,6 +122,7 @@ export async function* deployStack(
   const unused = new Set<AnyRecord | undefined>([...(prune ? left.services : []), ...left.policies]);
   const found = [...present.services, ...present.policies].filter((one) => unused.has(entryOf(one)?.record));
   const records = await Promise.all(found.map((one) => deleteFound(context, one)));
+  records.push(...(yield* deleteUnused(context, input.stack, others)));
   yield { type: 'deleted', records };
   return [...written, ...records];
 }

@@ -10,6 +10,7 @@ import type { GrantChange } from '#ops/grants/plan.ts';
 import { GrantRecords } from '#ops/grants/records.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
+import type { SecretsContext } from '#ops/secrets/context.ts';
 import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { isWithin } from '#plan/access/host-access.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
@@ -28,7 +29,7 @@ export interface LocalDirectories {
 }
 
 /** The context of operations that deploy. */
-export interface StackContext extends AgentsContext {
+export interface StackContext extends AgentsContext, SecretsContext {
   directories: LocalDirectories;
 }
 

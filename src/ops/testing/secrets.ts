@@ -18,6 +18,7 @@ export function memorySecrets(context: OpContext): SecretsContext['openSecrets']
   return () =>
     Promise.resolve({
       versionsOf: async (contents) => vault.versionsOf(await Promise.all(contents.map((content) => decryptContent(vault, content)))),
+      fingerprintsOf: (content) => vault.fingerprintsOf(content),
       put: async (content, isNew) => vault.put(await decryptContent(vault, content), context.operator, isNew),
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),

@@ -23,7 +23,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.files.owner run.restart_policy
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
-      run.secrets.gid run.secrets.on_change run.secrets.signal
+      run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
       run.publish.port run.publish.protocol run.attached run.join.network run.join.pid

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { resolveRun } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
-import { secretFilesOf, unitSecretsOf } from './contents.ts';
+import { encodeVariables } from '#model/secrets.ts';
+import { secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';
 
 const mountsOf = (run: Run): string[] =>
   unitSecretsOf(resolveRun({ image: 'app:1', ...run }), '/m').mounts.map(({ source, target }) => `${source} ${target}`);
@@ -19,4 +20,12 @@ test('no target leads out of the directory of its instance', () => {
   for (const target of ['../../etc/cron.d/a', '/run/secrets/../a', '.', 'a/..', '/run/secrets2/a'])
     for (const run of [{ image: 'app:1' }, { driver: 'process' as const }])
       assert.equal(secretFilesOf(resolveRun({ ...run, secrets: [{ name: 'a', target, on_change: 'none' }] }))[0]?.path, 'file-0', target);
+});
+
+test('a secret with variables is no file, and sets only those that the record lists', () => {
+  const use = { name: 'a', variables: { A: '0'.repeat(16) } };
+  assert.deepEqual(mountsOf({ secrets: [use] }), []);
+  assert.deepEqual(variablesOf([{ use, value: encodeVariables({ A: 'two\nlines', LD_PRELOAD: '/evil.so' }) }]), { A: 'two\nlines' });
+  for (const value of [Buffer.from('swordfish'), encodeVariables({ B: 'b' }), encodeVariables({ A: 'a\0b' })])
+    assert.throws(() => variablesOf([{ use, value }]), { message: 'the secret a has no variable A' });
 });

@@ -5,7 +5,7 @@ import { abilitiesOf } from '#model/drivers.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { SecretUse } from '#model/generated.ts';
 import { normalizePath } from '#model/path.ts';
-import { secretPathOf, secretsDirectory } from '#model/secrets.ts';
+import { listedVariables, secretPathOf, secretsDirectory } from '#model/secrets.ts';
 import { isWithin } from '#plan/access/host-access.ts';
 import type { UnitSecrets } from '#plan/shared/unit.ts';
 
@@ -61,7 +61,9 @@ export function unitSecretsOf(run: ResolvedRun, directory: string): UnitSecrets 
 
 /** The variables that these secrets set. Throws `process_failed` for a value that no variable can have. */
 export function variablesOf(secrets: readonly { use: SecretUse; value: Buffer }[]): Record<string, string> {
-  return Object.fromEntries(secrets.flatMap(({ use, value }) => (use.env === undefined ? [] : [[use.env, textOf(use, value)]])));
+  return Object.fromEntries(
+    secrets.flatMap(({ use, value }) => (use.env === undefined ? listedVariables(use, value) : [[use.env, textOf(use, value)]])),
+  );
 }
 
 function textOf({ name }: SecretUse, value: Buffer): string {

@@ -71,3 +71,10 @@ test('the job gets new volumes instead of those of a slot', () => {
   const { run } = jobOf({}, { ...web, run: { ...kept, image_volumes: 'shop_web', volume_paths: ['/data/modules'] } });
   assert.deepEqual(run, { ...kept, volume_paths: ['/data/modules'] });
 });
+
+test("a given variable replaces the one in the service's secret", () => {
+  const use = { name: 'compose.env.shop-web', version: '0'.repeat(16), variables: { B: '1'.repeat(16), C: '2'.repeat(16) } };
+  const job = jobOf({ env: { B: '2' } }, { ...web, run: { image: 'web:1', secrets: [use] } });
+  assert.deepEqual([job.run?.env, job.run?.secrets], [{ B: '2' }, [{ ...use, variables: { C: '2'.repeat(16) } }]]);
+  assert.ok(validateRecord('service', job, { unknownFields: 'refuse' }).ok);
+});

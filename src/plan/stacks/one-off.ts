@@ -1,6 +1,6 @@
 // The records with which `run` runs one command as a service would: a job, and the service's policies for it. Pure.
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
-import type { MTLSPolicy, Run, Service } from '#model/generated.ts';
+import type { MTLSPolicy, Run, SecretUse, Service } from '#model/generated.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { serviceOnly } from '#model/validation/rules.ts';
 
@@ -56,13 +56,19 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
       ...commandOf(service.run, request),
       ...(image !== undefined && { image }),
       ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
-      ...(run.secrets && { secrets: run.secrets.filter((use) => use.env === undefined || !Object.hasOwn(env ?? {}, use.env)) }),
+      ...(run.secrets && { secrets: withoutVariables(run.secrets, Object.keys(env ?? {})) }),
       ...(user !== undefined && { user }),
       ...(workdir !== undefined && { working_dir: workdir }),
       ...(attach && { attached: true }),
       ...(attach === 'terminal' && { tty: true }),
     },
   };
+}
+
+function withoutVariables(secrets: readonly SecretUse[], names: readonly string[]): SecretUse[] {
+  return secrets
+    .filter(({ env }) => env === undefined || !names.includes(env))
+    .map((use) => (use.variables ? { ...use, variables: without(use.variables, names) as Record<string, string> } : use));
 }
 
 function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {

@@ -12,12 +12,15 @@ export interface SecretUser {
   version: string | undefined;
 }
 
-/** An invalid record that mentions the name counts as a service. */
+/** An invalid record that mentions the name counts as a service. The instances of a deleted service only end, and do not count. */
 export async function findUsers(store: Store, clusterId: string, { name, scope }: SecretId): Promise<SecretUser[]> {
   const stacks = new Map<string, string | undefined>();
   const users: SecretUser[] = [];
+  const services = new Set<string>();
   for (const kind of ['service', 'assignment', 'revision'] as const) {
     for (const kv of (await store.list(prefixOf(clusterId, kind))).kvs) {
+      const last = kv.key.split('/').at(-1) ?? '';
+      if (kind === 'service') services.add(last);
       // A revision has no stack of its own.
       const parsed = kind === 'service' || kv.value.includes(name) ? parseEntry(clusterId, kv) : undefined;
       const add = (service: string, record: Parameters<typeof secretsOf>[0]): void => {
@@ -25,8 +28,7 @@ export async function findUsers(store: Store, clusterId: string, { name, scope }
           if (used.scope === scope && used.name === name) users.push({ kind, service, version: used.version });
       };
       if (!parsed?.ok) {
-        if (parsed && kind === 'service' && kv.value.includes(`"${name}"`))
-          users.push({ kind, service: kv.key.split('/').at(-1) ?? '', version: undefined });
+        if (parsed && kind === 'service' && kv.value.includes(`"${name}"`)) users.push({ kind, service: last, version: undefined });
       } else if (parsed.kind === 'service') {
         stacks.set(parsed.entry.record.name, parsed.entry.record.stack);
         add(parsed.entry.record.name, parsed.entry.record);
@@ -40,5 +42,5 @@ export async function findUsers(store: Store, clusterId: string, { name, scope }
       }
     }
   }
-  return users;
+  return users.filter(({ service }) => services.has(service));
 }

@@ -7,7 +7,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Secret } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
-import { clusterScope, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
+import { clusterScope, decodeVariables, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
@@ -54,6 +54,15 @@ export class Vault {
     return contents.map(({ name, scope, value }) =>
       createHmac('sha256', key).update(`${scope}/${name}/`).update(value).digest('hex').slice(0, 16),
     );
+  }
+
+  /** The version of a value of `encodeVariables`, and a fingerprint of each variable. Throws `invalid_argument` for another value. */
+  async fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }> {
+    const entries = decodeVariables(content.value);
+    if (!entries) throw new PhotonError('invalid_argument', 'the value is no list of variables', { where: secretTitle(content) });
+    const parts = [...entries].map(([name, text]) => ({ ...content, value: Buffer.from(`${name}=${text}`) }));
+    const [version = '', ...fingerprints] = await this.versionsOf([content, ...parts]);
+    return { version, variables: Object.fromEntries([...entries.keys()].map((name, at) => [name, fingerprints[at] ?? ''])) };
   }
 
   /** Makes a value the current version. With `isNew` it throws `already_exists`. */

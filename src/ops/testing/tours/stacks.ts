@@ -40,6 +40,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual([waited.result.outcome, waited.result.pending], ['timed_out', { about: 'shop-db' }]);
   assert.deepEqual(await ops.listStacks(context), [{ stack, ready: 0, services: 1, state: 'waiting' }]);
   assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
+  assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [{ service: 'shop-db', variables: {} }]);
   assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 };

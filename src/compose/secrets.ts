@@ -1,0 +1,136 @@
+// Configs and secrets of compose files, and what else becomes a secret.
+// Guarantees: the content of a secret is only in `project.secrets`, never in a record or a finding.
+import { sha256Hex } from '#model/digest.ts';
+import type { Run, SecretUse } from '#model/generated.ts';
+import { deploymentSecretName, largestSecretBytes } from '#model/secrets.ts';
+import type { FoundFile } from './file/load.ts';
+import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
+import { joinRuns, numberOf, type Rule, type Scope } from './scope.ts';
+
+type Section = 'configs' | 'secrets';
+
+const emptyFile: FoundFile = { kind: 'file', text: '' };
+
+/** Whether other users than its owner and group can't read a file. */
+export function isPrivate({ mode }: FoundFile): boolean {
+  return mode !== undefined && !/[4-7]$/.test(mode);
+}
+
+/** The exact bytes; undefined if the file is large or could not be read. */
+export function bytesOfFile({ base64, text }: FoundFile): Buffer | undefined {
+  return base64 === undefined ? (text === undefined ? undefined : Buffer.from(text)) : Buffer.from(base64, 'base64');
+}
+
+/** Adds a secret to the project, and returns its name. */
+function add(kind: 'secret' | 'config' | 'file', own: string, value: Buffer, path: string | undefined, { project }: Scope): string {
+  // Without a deployment, a person creates it.
+  const name = project.isDeployment ? deploymentSecretName(kind, own) : kind === 'secret' ? own : `${kind}.${own}`;
+  project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
+  return name;
+}
+
+/** The owner counts only if others can't read the file: it would change the revision with each person who deploys. */
+function permissionsOf(found: FoundFile): Pick<SecretUse, 'mode' | 'uid' | 'gid'> {
+  const [uid, gid] = isPrivate(found) ? (found.owner?.split(':').map(Number) ?? []) : [];
+  return { ...(found.mode !== undefined && { mode: found.mode }), ...(uid && { uid }), ...(gid && { gid }) };
+}
+
+/** A mounted file as a secret. `relative`: its name from the project's directory, which is the same on each machine. */
+export function privateFile(file: FoundFile & { path: string; relative: string }, value: Buffer, scope: Scope): SecretUse {
+  const words = file.relative.replace(/.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
+  const own = `${words.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
+  return { name: add('file', own, value, file.path, scope), ...permissionsOf(file) };
+}
+
+/** `mode`, `uid` and `gid` of the long syntax. */
+function givenPermissions(item: Part, section: Section, scope: Scope): Pick<SecretUse, 'mode' | 'uid' | 'gid'> {
+  const [mode, uid, gid] = ['mode', 'uid', 'gid'].map((key) => fieldsOf(item).get(key));
+  const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode).replace(/^0o?/, '');
+  return {
+    ...(octal !== '' && { mode: `0${octal.padStart(3, '0')}` }),
+    ...(uid && { uid: numberOf(uid, `${section}.uid`, scope) }),
+    ...(gid && { gid: numberOf(gid, `${section}.gid`, scope) }),
+  };
+}
+
+function ignore(item: Part, section: Section, keys: readonly string[], why: string, { report }: Scope): void {
+  for (const [key, part] of fieldsOf(item)) if (keys.includes(key)) report('ignored', part, `${section}.${key}`, why);
+}
+
+/** Where the content of a config or secret comes from. */
+function definitionOf(item: Part, section: Section, { project, report }: Scope) {
+  const name = textOf(fieldsOf(item).get('source') ?? item);
+  const definition = fieldsOf(fieldsOf(project.model).get(section)).get(name);
+  const keys = fieldsOf(definition);
+  const refuse = (why: string): Run => {
+    report('refused', definition ?? item, `${section}.${name}`, definition ? why : `it is not in the top-level ${section}`);
+    return {};
+  };
+  for (const [key, option] of keys)
+    if (!['file', 'content', 'environment', 'external', 'name'].includes(key) && !key.startsWith('x-'))
+      report(key === 'labels' ? 'ignored' : 'refused', option, `${section}.${name}.${key}`, 'only the content reaches the container');
+  const [file, variable] = [keys.get('file'), keys.get('environment')];
+  const path = file && project.files.resolve(file.source.directory, textOf(file));
+  const found = path === '/dev/null' ? emptyFile : path === undefined ? undefined : project.files.read(path);
+  const text = variable && project.variables.get(textOf(variable));
+  return { name, target: textOf(fieldsOf(item).get('target')), keys, refuse, path, found, text };
+}
+
+function configOf(item: Part, scope: Scope): Run {
+  const { found, keys, name, path, refuse, target, text } = definitionOf(item, 'configs', scope);
+  const inline = keys.get('content');
+  const content = path === undefined ? (keys.has('environment') ? text : inline && textOf(inline)) : found?.text;
+  const hasPassword = keys.has('environment') || secretVariablesIn(inline).length > 0;
+  const value = found ? isPrivate(found) && bytesOfFile(found) : hasPassword && content !== undefined && Buffer.from(content);
+  const given = givenPermissions(item, 'configs', scope);
+  if (value) {
+    const own = found && permissionsOf(found);
+    return { secrets: [{ name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...given }] };
+  }
+  if (content === undefined) return refuse('it needs a text file, content, or a variable that is set');
+  ignore(item, 'configs', ['uid', 'gid'], 'the owner of the file is the user of the agent', scope);
+  const { mode = found?.mode } = given;
+  return { files: [{ path: target || `/${name}`, content, ...(mode !== undefined && { mode }) }] };
+}
+
+function secretOf(item: Part, scope: Scope): Run {
+  const { found, keys, name, path, refuse, target: given, text } = definitionOf(item, 'secrets', scope);
+  const target = given.startsWith('/') ? given : `/run/secrets/${given || name}`;
+  if (path !== undefined) {
+    const value = found && bytesOfFile(found);
+    if (!found) return refuse(`${path} does not exist`);
+    if (!value) return refuse(`${path} is not a file of up to ${largestSecretBytes / 1024} KiB that you may read`);
+    ignore(item, 'secrets', ['uid', 'gid', 'mode'], 'as with Docker Compose, the file keeps its owner and mode', scope);
+    return { secrets: [{ name: add('secret', name, value, path, scope), target, ...permissionsOf(found) }] };
+  }
+  const use = { target, ...givenPermissions(item, 'secrets', scope) };
+  const external = keys.get('external');
+  if (isOn(external) || fieldsOf(external).size > 0)
+    return { secrets: [{ name: textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name, ...use }] };
+  if (text !== undefined) return { secrets: [{ name: add('secret', name, Buffer.from(text), undefined, scope), ...use }] };
+  const variable = textOf(keys.get('environment'));
+  return refuse(variable ? `the variable ${variable} is not set; set it in .env` : 'it needs file, environment or external: true');
+}
+
+export const configs: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => configOf(item, scope)));
+
+export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => secretOf(item, scope)));
+
+/** The variables in a value whose names suggest a password, each with its place. */
+function secretVariablesIn(part: Part | undefined): [name: string, at: Part][] {
+  if (!part) return [];
+  const names = (part.variables ?? []).filter((name) => /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name));
+  const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
+  return typeof part.value === 'object'
+    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap(secretVariablesIn)
+    : own;
+}
+
+/** Notes the passwords in keys that stay readable in the record. */
+export function reportReadable({ keys, report }: Scope): void {
+  for (const key of ['entrypoint', 'command', 'healthcheck', 'labels', 'deploy'])
+    for (const [name, at] of secretVariablesIn(keys.get(key))) {
+      const instead = key === 'labels' || key === 'deploy' ? '' : `. To avoid that, set it in environment, and let a shell read $$${name}`;
+      report('note', at, key, `every reader of the store sees the value of ${name}${instead}`);
+    }
+}

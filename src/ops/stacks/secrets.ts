@@ -1,0 +1,93 @@
+// The secrets that a deployment makes of the variables and secret files of a stack.
+// Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person created.
+import type { Conversion } from '#compose/convert.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Secret, Service } from '#model/generated.ts';
+import { secretCommand } from '#model/reasons/commands.ts';
+import { deploymentSecretName, encodeVariables, isOfDeployment, type SecretContent, type SecretVersionId } from '#model/secrets.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import type { Written } from '#ops/records/written.ts';
+import { recordOfSecret } from '#ops/secrets/change.ts';
+import { type Secrets, type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { findUsers } from '#store/secrets/uses.ts';
+import type { MessageEvent } from './events.ts';
+
+/** A value, and the version that it has or will get. */
+export type PlannedSecret = SecretContent & SecretVersionId;
+
+const hasVariables = ({ run }: Service): boolean => Object.keys(run?.env ?? {}).length > 0;
+
+/** Moves the variables of each service into a secret. Writes nothing. Throws `api_unreachable`, `api_denied` and `too_large`. */
+export async function protectValues(
+  context: SecretsContext,
+  stack: string,
+  { secrets: given, services }: Conversion,
+): Promise<{ services: Service[]; secrets: PlannedSecret[] }> {
+  if (given.length === 0 && !services.some(hasVariables)) return { services, secrets: [] };
+  return withController(context, stack, async (port) => {
+    const contents = given.map(({ name, value }) => ({ scope: stack, name, value }));
+    const versions = await port.versionsOf(contents);
+    const secrets = contents.map((content, at) => ({ ...content, version: versions[at] ?? '' }));
+    const protect = async (service: Service): Promise<Service> => {
+      const { env = {}, ...run } = service.run ?? {};
+      if (!hasVariables(service)) return service;
+      const content = { scope: stack, name: deploymentSecretName('env', service.name), value: encodeVariables(env) };
+      const { variables, version } = await port.fingerprintsOf(content);
+      secrets.push({ ...content, version });
+      return { ...service, run: { ...run, secrets: [{ name: content.name, version, variables }, ...(run.secrets ?? [])] } };
+    };
+    const protectedServices: Service[] = [];
+    for (const service of services) protectedServices.push(await protect(service));
+    return { services: protectedServices, secrets };
+  });
+}
+
+/** No service gets a value before its record names the version. Throws as `protectValues`. */
+export async function putSecrets(context: SecretsContext, stack: string, secrets: readonly PlannedSecret[]): Promise<void> {
+  if (secrets.length === 0) return;
+  await withController(context, stack, async (port) => {
+    for (const secret of secrets) await port.put(secret);
+  });
+}
+
+function withController<R>(context: SecretsContext, stack: string, use: (port: Secrets) => Promise<R>): Promise<R> {
+  return withSecrets(context, use).catch((thrown: unknown) => {
+    if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
+    throw new PhotonError(thrown.code, `could not have its variables and secrets encrypted by a controller: ${thrown.message}`, {
+      where: `stack ${stack}`,
+      next: `No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : 'See: photoncloud-ctl status')}`,
+      cause: thrown,
+    });
+  });
+}
+
+/** The names of the stack's secrets. */
+export async function secretNames(context: OpContext, stack: string): Promise<string[]> {
+  return (await listKind(context, 'secret', [stack])).flatMap((one) => (entryOf(one)?.record as Secret | undefined)?.name ?? []);
+}
+
+/** Deletes those of the secrets that a deployment made, and that no service, instance or kept revision needs. A failure is only a warning. */
+export async function* deleteUnused(
+  context: SecretsContext,
+  scope: string,
+  names: readonly string[],
+): AsyncGenerator<MessageEvent, Written[]> {
+  const { clusterId, store } = context;
+  const unused: string[] = [];
+  for (const name of names.filter(isOfDeployment)) if ((await findUsers(store, clusterId, { scope, name })).length === 0) unused.push(name);
+  if (unused.length === 0) return [];
+  const deleted: Written[] = [];
+  try {
+    await withSecrets(context, async (port) => {
+      for (const name of unused) {
+        await port.delete({ scope, name });
+        deleted.push({ ...recordOfSecret(context, { scope, name }), action: 'deleted' });
+      }
+    });
+  } catch (thrown) {
+    yield { type: 'warning', message: `could not delete unused secrets: ${asPhotonError(thrown).message}. To delete them:` };
+    for (const name of unused.slice(deleted.length)) yield { type: 'warning', message: `  ${secretCommand('delete', { scope, name })}` };
+  }
+  return deleted;
+}

@@ -152,18 +152,34 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
   };
 }
 
-function otherHandlers({
-  interfaces,
-  config,
-  filter,
-  localCalls,
-  paths,
-  identity,
-  bundle,
-  mesh,
-  secretCache,
-  sidecarNames,
-}: ApplyContext): Omit<Handlers<NodeAction>, UnitActions> {
+type CaddyActions = 'fetch_route_secret' | 'issue_route_certificate' | 'start_caddy' | 'stop_caddy' | 'put_routes' | 'remove_routes';
+
+function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext): Pick<Handlers<NodeAction>, CaddyActions> {
+  return {
+    fetch_route_secret: async ({ id, rootsPem, secret }) => {
+      const value = await signerOf(interfaces).routeSecret(secret);
+      const checked = rootsPem === undefined ? value : await checkedCertificate(config.caddy.command, value, rootsPem);
+      secretCache.add({ ...id, version: secret.version }, checked);
+    },
+    issue_route_certificate: async ({ ca, host, id, validUntilMs }) => {
+      const { notAfterMs, value } = await issueRouteCertificate(signerOf(interfaces), host, validUntilMs);
+      secretCache.add({ ...id, version: internalVersion(notAfterMs, ca) }, value);
+    },
+    start_caddy: async () => {
+      const user = await interfaces.prepareCaddyUser?.();
+      await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
+    },
+    stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
+    put_routes: async ({ acmeRoots, path, value }) => {
+      if (acmeRoots !== undefined) await interfaces.files.write(paths.acmeRoots, acmeRoots, 0o644);
+      await caddyOf(interfaces).put(path, value);
+    },
+    remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
+  };
+}
+
+function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitActions> {
+  const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
   // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost, the planner
   // notices, because the sidecar reports what it serves.
@@ -211,25 +227,7 @@ function otherHandlers({
     },
     // After SIGTERM the sidecar would wait for a replacement.
     stop_sidecar: ({ isForShutdown, process }) => endProcess(interfaces, process, 'SIGINT', isForShutdown),
-    fetch_route_secret: async ({ id, rootsPem, secret }) => {
-      const value = await signerOf(interfaces).routeSecret(secret);
-      const checked = rootsPem === undefined ? value : await checkedCertificate(config.caddy.command, value, rootsPem);
-      secretCache.add({ ...id, version: secret.version }, checked);
-    },
-    issue_route_certificate: async ({ ca, host, id, validUntilMs }) => {
-      const { notAfterMs, value } = await issueRouteCertificate(signerOf(interfaces), host, validUntilMs);
-      secretCache.add({ ...id, version: internalVersion(notAfterMs, ca) }, value);
-    },
-    start_caddy: async () => {
-      const user = await interfaces.prepareCaddyUser?.();
-      await interfaces.processes.start(await managedCaddy(config, paths, interfaces.files, interfaces.environment, user));
-    },
-    stop_caddy: ({ isForShutdown }) => endProcess(interfaces, caddyProcess, 'SIGTERM', isForShutdown),
-    put_routes: async ({ acmeRoots, path, value }) => {
-      if (acmeRoots !== undefined) await interfaces.files.write(paths.acmeRoots, acmeRoots, 0o644);
-      await caddyOf(interfaces).put(path, value);
-    },
-    remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
+    ...caddyHandlers(context),
   };
 }
 

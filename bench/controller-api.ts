@@ -12,7 +12,6 @@ import { timestamp } from '#model/time.ts';
 import { type Authorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
-import { createMasterKey } from '#pki/ca/master-keys.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { Store } from '#platform/ports.ts';
@@ -21,7 +20,8 @@ import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { Vault } from '#store/secrets/vault.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import { addMasterKey } from '#store/testing/master-key.ts';
 import type { Figure } from './report.ts';
 
 export const clusterId = 'bench';
@@ -47,7 +47,7 @@ export async function withApi<T>(authorities: Authorities, use: (api: RunningApi
   const store = openEtcd({ endpoints: etcd.endpoints });
   const caDir = mkdtempSync(join(tmpdir(), 'photoncloud-bench-'));
   await saveAuthorities(caDir, authorities);
-  await createMasterKey(caDir);
+  await addMasterKey(store, clusterId, caDir);
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
   const caDirectory = await openCaDirectory({ ...ports, caDir });
   const audit = openAuditChain({ ...ports, name: 'bench', key: await auditKey(undefined) });
@@ -55,8 +55,7 @@ export async function withApi<T>(authorities: Authorities, use: (api: RunningApi
   try {
     const meta = { cluster_id: clusterId, environment: 'test' as const, created_at: timestamp(Date.now()) };
     await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'cluster'), value: encodeRecord(meta) }]);
-    const vault = new Vault({ ...ports, audit, keys: caDirectory.masterKeys });
-    return await use({ port: api.address.port, endpoints: [...etcd.endpoints], store, vault });
+    return await use({ port: api.address.port, endpoints: [...etcd.endpoints], store, vault: api.vault });
   } finally {
     await api.close();
     await audit.close();

@@ -16,6 +16,7 @@ const reads = new RegExp(
 
 /** Files that read such text, and why they may. */
 const exceptions: Readonly<Record<string, string>> = {
+  'agent/caddy/route-certificates.ts': 'errors of Caddy',
   'agent/drivers/docker/errors.ts': 'errors of the Docker Engine',
   'agent/drivers/docker/mounts.ts': 'errors of the Docker Engine',
   'agent/drivers/host-paths.ts': 'removes the path from an error of Node.js',

@@ -1,6 +1,5 @@
 // Prints the decisions of the planner, `why` and other commands for a model cluster with many problems, without their sentences. The test
 // of the catalogue of reasons compares the output with real and with random sentences.
-import type { AnyRecord } from '#model/kinds.ts';
 import { reasonFields, reasonOf } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
@@ -72,7 +71,7 @@ async function ask(cluster: ModelCluster): Promise<void> {
 
 function jobRun(cluster: ModelCluster, service: string, id: string): void {
   const record = { service, run_id: id, trigger: 'operator', created_at: timestamp(cluster.nowMs) };
-  cluster.put('job-run', record as AnyRecord, service, id);
+  cluster.put('job-run', record, service, id);
 }
 
 /** Five nodes, and services with many different problems. */

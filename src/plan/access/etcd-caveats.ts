@@ -73,7 +73,7 @@ const always: readonly StoreLimit[] = [
   {
     id: 'node_access',
     message: 'a compromised node can read all services with their `env`, and report wrong states of its own instances',
-    next: 'Keep secrets out of `env`: use `run.secret_files`, or `run.env_file`',
+    next: 'Keep secrets out of `env`: use `run.secrets`',
   },
   {
     id: 'lasting_watches',

@@ -221,6 +221,14 @@ function isBehind(context: PlanContext, node: NodeView): boolean {
   return true;
 }
 
+/** What all ingress nodes serve. */
+interface Served {
+  claims: readonly Claim[];
+  https: IngressTable['https'];
+  secrets: IngressTable['secrets'];
+  streamsOf: StreamsOfNode;
+}
+
 /**
  * Updates the table and the mesh-only assignment of an ingress node in one transaction. Returns the services, with their extra ports, that
  * the node may still route to.
@@ -229,12 +237,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  {
-    claims,
-    https,
-    secrets,
-    streamsOf,
-  }: { claims: readonly Claim[]; streamsOf: StreamsOfNode } & { [K in 'https' | 'secrets']: IngressTable[K] },
+  { claims, https, secrets, streamsOf }: Served,
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;

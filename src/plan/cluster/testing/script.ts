@@ -110,7 +110,7 @@ class ScriptRun {
 
   #writeByHand(service: string, id: string, fields: Record<string, unknown>): void {
     const record = { instance_id: id, service, ip: '10.0.0.1', state: 'starting', ...fields };
-    this.#cluster.put('instance', record as unknown as ServiceInstance);
+    this.#cluster.put('instance', record);
   }
 
   #imageOf({ instance_id: id, service }: ServiceInstance): string {

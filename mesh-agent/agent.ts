@@ -214,6 +214,7 @@ export class MeshAgent implements Serving {
     const unknown = [...this.#ready.values()]
       .filter(({ discovery }) => !discovery.isKnown)
       .map(() => 'policies are not loaded from the store yet');
+    for (const [name, { lacksRecord }] of this.#services) if (lacksRecord) unknown.push(`${name} is not loaded from the store yet`);
     const staleS = Math.round(this.#staleMs() / 1000);
     const stale = staleS > 0 ? [`the store is unreachable; policies and revocations are ${staleS} s old`] : [];
     const found = [...broken, ...(this.#names?.problems() ?? []), ...unknown, ...stale];

@@ -138,6 +138,12 @@ export class MeshService {
     return this.#ports.discovery.isKnown && (this.#identity || !this.#config.identity) ? this.#accepting : [];
   }
 
+  /** Whether the policies are loaded, but the service's own record is not: until then, it refuses callers without mTLS. */
+  get lacksRecord(): boolean {
+    const { discovery } = this.#ports;
+    return discovery.isKnown && discovery.target(this.#config.name)?.known === false;
+  }
+
   problems(): string[] {
     const ports = [...this.#portProblems.values()].map(({ message }) => message);
     return [...(this.#identityProblem === undefined ? [] : [this.#identityProblem]), ...ports];

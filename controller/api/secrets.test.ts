@@ -146,6 +146,7 @@ test('no person reads or compares a login; a deployer changes only that of a sta
     await secrets.put(ofAll);
     await assert.rejects(secrets.read(ofStack), { code: 'api_denied' });
     await assert.rejects(secrets.versionsOf([ofStack]), { code: 'api_denied' });
+    await assert.rejects(secrets.fingerprintsOf({ ...ofStack, value: Buffer.from('[]') }), { code: 'api_denied' });
   });
   assert.equal(requests, 1);
 });

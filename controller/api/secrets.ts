@@ -142,7 +142,7 @@ export class SecretsApi {
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
     if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const refusal = secretRefusal(role, content, action !== 'read' && action !== 'version');
+    const refusal = secretRefusal(role, content, ['create', 'set', 'delete'].includes(action));
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
       throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });

@@ -80,7 +80,7 @@ function configOf(item: Part, scope: Scope): Run {
   const { found, keys, name, path, refuse, target, text } = definitionOf(item, 'configs', scope);
   const inline = keys.get('content');
   const content = path === undefined ? (keys.has('environment') ? text : inline && textOf(inline)) : found?.text;
-  const hasPassword = keys.has('environment') || secretVariablesIn(inline).length > 0;
+  const hasPassword = keys.has('environment') || (inline?.variables ?? []).length > 0;
   const value = found ? isPrivate(found) && bytesOfFile(found) : hasPassword && content !== undefined && Buffer.from(content);
   const given = givenPermissions(item, 'configs', scope);
   if (value) {

@@ -879,7 +879,7 @@ export interface SecretUse {
    */
   name: string;
   /**
-   * The version to use. `apply` and `secret set` write the current one.
+   * The version to use. `secret set` writes the current one, and so does `apply` if it is absent.
    */
   version?: string;
   /**

@@ -122,7 +122,7 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
 
 const ofDeployment = 'compose.';
 
-/** The name of a secret that `stack deploy` writes and deletes. No person can create one with such a name. */
+/** The name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a name. */
 export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
   return `${ofDeployment}${kind}.${name}`;
 }

@@ -29,7 +29,7 @@ export async function* deleteStack(
   if (force !== true)
     throw new PhotonError('invalid_argument', `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`, {
       where: `stack ${stack}`,
-      next: 'To delete them, add --force. The data in their volumes stays',
+      next: `To delete them, add --force. The data in their volumes stays, but not the passwords of their compose file: see photoncloud-ctl stack env ${stack}`,
     });
   const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
   const secrets = await secretNames(context, stack);

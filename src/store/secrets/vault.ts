@@ -1,6 +1,6 @@
 // Reads and writes secrets in the store, for a controller (ADR 18).
 // Guarantees: no plaintext enters the store, the audit or an error. A change and its audit record are one transaction. A secret that a
-// service or an instance uses is not deleted, and neither is a version that a kept revision names.
+// service or an instance uses is not deleted. A new version displaces none that a kept revision names.
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
 import { encodeRecord, parseEntry } from '#model/entry.ts';

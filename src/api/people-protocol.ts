@@ -1,0 +1,45 @@
+// The protocol of the controllers' API for people. It imports nothing, so that the dashboard can use it.
+//   POST /v1/operations/NAME   the input of an operation, as JSON → 200 with its result. NAME: `deploy-stack` for `deployStack`
+//   GET  /v1/changes           server-sent events: `changes` with ChangeNotice[], and `reset`
+// An operation with progress answers with one OperationLine per line if the request accepts `application/x-ndjson`.
+
+export const changesPath = '/v1/changes';
+
+export function operationPath(name: string): string {
+  return `/v1/operations/${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+export const mediaTypes = { lines: 'application/x-ndjson', error: 'application/problem+json' } as const;
+
+/** The header of a response with the `cursor` of the next page; absent on the last page. */
+export const nextCursorHeader = 'next-cursor';
+
+/** An error as RFC 9457 defines it. */
+export interface ApiError {
+  /** `urn:photoncloud:error:CODE` */
+  type: string;
+  title: string;
+  status: number;
+  /** What failed, and why. */
+  detail: string;
+  /** A code of the error catalogue. */
+  code: string;
+  /** The place of the fault: a record, a file or a JSON path. */
+  path?: string;
+  expected?: string;
+  /** What the person can do. */
+  advice?: string;
+  request_id: string;
+  /** The change needs host access. To grant it, repeat the request with the ids of the `requests` as `confirmed`. */
+  grant_needed?: { requests: unknown[]; may_grant: boolean };
+}
+
+/** The last line has `result` or `error`. Empty lines keep the connection open. */
+export type OperationLine<Progress = unknown, Result = unknown> = { progress: Progress } | { result: Result } | { error: ApiError };
+
+/** A record that was written or deleted. The id of its event is the store's revision, and resumes the stream at any controller. */
+export interface ChangeNotice {
+  type: 'changed' | 'deleted';
+  kind: string;
+  id: string;
+}

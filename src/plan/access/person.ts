@@ -1,0 +1,14 @@
+// A person or a pipeline that has logged in to the API, whatever the credential was.
+import type { PersonRole } from './access-roles.ts';
+
+/** Without `stack`, the role holds for the whole cluster. */
+export interface RoleBinding {
+  role: PersonRole;
+  stack?: string;
+}
+
+/** `name` is the actor in the audit. */
+export interface Person {
+  name: string;
+  roles: readonly RoleBinding[];
+}

@@ -146,7 +146,7 @@ export function readRouteSecretRequest(body: Buffer): RouteSecretRequest {
 
 const isBoolean: Check = (value) => typeof value === 'boolean';
 const keyFields: Record<keyof KeyRequest, Check> = {
-  action: text(16, /^(split|rotate|unseal)$/),
+  action: text(16, /^(split|rotate|replace-own|unseal)$/),
   shares: (value) => Array.isArray(value) && value.length <= 16 && value.every(text(128)),
   to_disk: isBoolean,
   is_lost: isBoolean,

@@ -11,7 +11,7 @@ import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { paths } from '#api/protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { deployerPrefix, keyOf, prefixOf } from '#model/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
@@ -24,6 +24,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { systemRandom } from '#platform/random.ts';
 import { loginId } from '#plan/secrets/logins.ts';
+import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
@@ -186,9 +187,10 @@ test('a node gets only the secrets and the internal certificates that its table 
     { host: 'wiki.internal', tls: 'internal' },
     { host: 'shop.org', tls: 'acme' },
   ];
-  for (const node of ['edge', 'lost'])
+  for (const node of ['edge', 'lost', 'deleted'])
     await put(keyOf(clusterId, 'ingress', node), { revision: 1, listen: [], routes: [], https: { hosts, peers: [] }, secrets: [secret] });
-  for (const node of ['edge', 'worker']) await put(keyOf(clusterId, 'liveness', node), {});
+  for (const node of ['edge', 'worker', 'deleted']) await put(keyOf(clusterId, 'liveness', node), {});
+  for (const node of ['edge', 'worker', 'lost']) await put(keyOf(clusterId, 'node', node), {});
   const ask = (node: string, body: object) => fetchAs(node, body, paths.routeSecrets);
   const valueOf = async (body: object) => Buffer.from(String((await ask('edge', body)).fields['value']), 'base64');
   const internal = { host: 'wiki.internal', csr_pem: createCsr(generateKey().privateKey) };
@@ -197,9 +199,32 @@ test('a node gets only the secrets and the internal certificates that its table 
   assert.deepEqual([issued.subjectAltName, issued.ca], ['DNS:wiki.internal', false]);
   assert.ok(issued.verify(new X509Certificate(await as('viewer', (secrets) => secrets.internalRoot())).publicKey));
   const refused = [
-    ...['worker', 'lost'].flatMap((node) => [ask(node, secret), ask(node, internal)]),
+    ...['worker', 'lost', 'deleted'].flatMap((node) => [ask(node, secret), ask(node, internal)]),
     ask('edge', { ...secret, version: old?.version }),
     ask('edge', { ...internal, host: 'shop.org' }),
   ];
   for (const { status } of await Promise.all(refused)) assert.equal(status, 403);
+  const audited = (await store.list(deployerPrefix(clusterId))).kvs.filter(({ value }) => value.includes('certificate_issued'));
+  assert.partialDeepStrictEqual(
+    audited.map(({ value }) => JSON.parse(value) as object),
+    [{ actor: 'spiffe://photoncloud/demo/node/edge', subject: 'host/wiki.internal' }],
+  );
+});
+
+test('a deployer that writes without a pause is refused, and an operator is not', async (context) => {
+  // Without time, no room returns.
+  context.mock.method(
+    systemClock,
+    'monotonic',
+    (
+      (now: number) => () =>
+        now
+    )(systemClock.monotonic()),
+  );
+  const content = { scope: 'flood', name: 'large', value: randomBytes(largestSecretBytes) };
+  const flood = async (secrets: Secrets): Promise<void> => {
+    for (let sent = 0; sent <= deployerRate.burst; sent += blocksOf(largestSecretBytes)) await secrets.put(content);
+  };
+  await assert.rejects(as('deployer', flood), { code: 'store_full', message: /too many secrets/, next: /Try again/ });
+  await as('operator', (secrets) => secrets.put(content));
 });

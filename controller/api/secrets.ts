@@ -1,6 +1,6 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
 // Guarantees: a node gets exactly the versions that one of its assignments or its routes names, as the store itself has it now, and the login
-// for its image. A person's reads, changes and refused requests are audited.
+// for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ClientGate } from '#api/clients/gate.ts';
 import {
@@ -15,7 +15,6 @@ import {
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
-import { abilitiesOf } from '#model/drivers.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Assignment, ClientCertificate } from '#model/generated.ts';
@@ -24,8 +23,11 @@ import { internalCa, secretTitle } from '#model/secrets.ts';
 import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
-import { registryHostOf } from '#plan/shared/image.ts';
+import { loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
+import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
+import type { AuditChain } from '#store/audit/chain.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
@@ -37,13 +39,14 @@ import { denied } from './sign.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
-import { sameJson } from '#model/json.ts';
+import { spiffeId } from '#pki/spiffe.ts';
 
 export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
   store: Store;
   clock: Clock;
   log: Log;
   clusterId: string;
+  audit: AuditChain;
   vault: Vault;
   keys: KeyApi;
   refusals: Refusals;
@@ -52,10 +55,15 @@ export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
 export class SecretsApi {
   readonly #options: SecretsApiOptions;
   readonly #gate: ClientGate;
+  /** No node may push other acts out of the audit, whose length is limited. */
+  readonly #issued: FailureLimit;
+  readonly #written: FailureLimit;
 
   constructor(options: SecretsApiOptions) {
     this.#options = options;
     this.#gate = new ClientGate(options);
+    this.#issued = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
   }
 
   /** Answers the request of a person. */
@@ -85,10 +93,10 @@ export class SecretsApi {
   /** As `ofInstance`. */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
     const { vault } = this.#options;
-    const { image_digest: digest, run = {}, stack } = await this.#assignment(nodeId, request);
-    const image = digest ?? run.image;
-    if (image === undefined || !abilitiesOf(run).hasImage || registryHostOf(image) !== registry)
-      throw denied(`the instance ${request.service}/${request.instance_id} has no image of this registry`);
+    const assignment = await this.#assignment(nodeId, request);
+    const refusal = loginRefusal(assignment, registry);
+    if (refusal !== undefined) throw denied(refusal);
+    const { stack } = assignment;
     const versions = new Map<string, string | undefined>();
     for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
     return openLogin(
@@ -110,20 +118,20 @@ export class SecretsApi {
 
   /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
   async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
-    const { clock, clusterId, store, vault } = this.#options;
-    const read = async (kind: 'ingress' | 'liveness') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
-    // The table of a node without a lease is not updated.
-    const [isAlive, kv] = await Promise.all([read('liveness'), read('ingress')]);
-    const parsed = isAlive && kv && parseEntry(clusterId, kv);
+    const { audit, clock, clusterId, store, vault } = this.#options;
+    const read = async (kind: 'ingress' | 'liveness' | 'node') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
+    const [node, liveness, kv] = await Promise.all([read('node'), read('liveness'), read('ingress')]);
+    const parsed = kv && parseEntry(clusterId, kv);
     const table = parsed?.ok && parsed.kind === 'ingress' ? parsed.entry.record : undefined;
-    if (!('host' in asked)) {
-      if (!table?.secrets?.some((one) => sameJson(one, asked))) throw denied(`no route of the node ${nodeId} uses this version`);
-      return { value: (await vault.value(asked)).toString('base64') };
-    }
+    const refusal = routeRefusal({ id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table }, asked);
+    if (refusal !== undefined) throw denied(refusal);
+    if (!('host' in asked)) return { value: (await vault.value(asked)).toString('base64') };
     const { csr_pem: csr, host } = asked;
-    if (!table?.https?.hosts.some((one) => one.host === host && one.tls === 'internal'))
-      throw denied(`the node ${nodeId} has no such host with tls internal`);
+    if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
     const certificate = issueForRoute(await this.#internalCa(), { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
+    const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
+    const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
+    if (outcome.status === 'failed') throw outcome.error;
     return { value: Buffer.from(certificate).toString('base64') };
   }
 
@@ -134,6 +142,14 @@ export class SecretsApi {
 
   close(): void {
     this.#gate.close();
+  }
+
+  #charge(bytes: number): void {
+    for (let block = blocksOf(bytes); block > 0; block--)
+      if (this.#written.fail('deployer') === 'limited')
+        throw new PhotonError('store_full', 'deployers have written or read too many secrets in a short time', {
+          next: 'Try again in a minute. See also: photoncloud-ctl audit list',
+        });
   }
 
   async #answer({ role, user }: ClientCertificate, request: SecretsRequest | PublicKeyRequest): Promise<SecretsAnswer> {
@@ -147,6 +163,8 @@ export class SecretsApi {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
       throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
     }
+    // A read writes an audit record.
+    if (role === 'deployer' && action !== 'version' && action !== 'fingerprints') this.#charge(content.value.length);
     switch (action) {
       case 'version':
         return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };

@@ -15,7 +15,7 @@ import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededK
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
 import type { Act } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
-import { lostOwnSecrets, readMasterKeys } from '#store/secrets/rotation.ts';
+import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/api/handshake-refusals.ts';
 import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
 
@@ -64,6 +64,8 @@ export class KeyApi {
         return this.#split(user, request);
       case 'rotate':
         return this.#rotate(user, request, request.shares ? await keyIn(shares) : masterKeyOf());
+      case 'replace-own':
+        return this.#replaceOwn(user);
       case 'unseal':
         return this.#unseal(user, shares);
     }
@@ -80,7 +82,7 @@ export class KeyApi {
   }
 
   /** Returns the lost keys. */
-  #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: KeyRequest): string[] {
+  #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
     const { isTrusted, keyring, known } = this.#options;
     if (!isTrusted()) throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
     if (!record && !isLost) throw noKey();
@@ -109,7 +111,7 @@ export class KeyApi {
         next: 'For a new key with new shares: photoncloud-ctl cluster seal. To keep it on disk from now on, add --to-disk',
       });
     const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
-    const own = request.is_lost ? await lostOwnSecrets(this.#options, keysInUse(next)) : [];
+    const own = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
     // First, so that the rotation continues after a restart.
     if (!seals) await authorities.masterKeys.save(key);
     keyring.add(key);
@@ -120,6 +122,16 @@ export class KeyApi {
       ...(request.is_lost && { reason: 'the previous key is lost' }),
     });
     return { key_id: key.id };
+  }
+
+  /** Only after a rotation: before its end, the previous master key would encrypt the new keys. */
+  async #replaceOwn(actor: string): Promise<KeyAnswer> {
+    const { record } = (await readMasterKeys(this.#options)) ?? {};
+    this.#checkRotation(record, {});
+    if (record && neededKeys(record).length > 1)
+      throw new PhotonError('conflict', 'another rotation has started', { next: 'Run the command again' });
+    await this.#commit(await ownKeyDeletions(this.#options, []), { actor, action: 'master_key_own_keys_replaced', subject: 'master-keys' });
+    return {};
   }
 
   async #unseal(actor: string, shares: readonly Share[]): Promise<KeyAnswer> {

@@ -14,6 +14,7 @@ import { isSealed, type KeyAction, neededKeys, type OwnKeys, planKeys, reportedK
 import type { Clock, Guard, Log, Store, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
+import { setAgain } from '#store/secrets/cipher.ts';
 import { encryptAgain, readMasterKeys } from '#store/secrets/rotation.ts';
 import type { VaultKeys } from '#store/secrets/vault.ts';
 import type { ClusterCache } from '#controller/api/cluster-cache.ts';
@@ -98,7 +99,7 @@ export class Keyring implements VaultKeys {
     if (!record) throw noKey();
     if (neededKeys(record).includes(id)) throw lacksKey(record, id);
     throw new PhotonError('invalid_record', `the value needs the master key ${id}, which the cluster no longer has`, {
-      next: 'Set the secret again',
+      next: setAgain,
     });
   }
 

@@ -96,6 +96,7 @@ async function bed(t: TestContext) {
     hooks,
     ports,
     running,
+    secrets,
     start,
     stop,
     set: (name: string, text: string) => secrets.put({ scope: '_', name, value: Buffer.from(text) }),
@@ -246,4 +247,24 @@ test('after the loss of the key, a new one needs --key-is-lost, and secrets can 
   await assert.rejects(read('a'), { message: /no longer has/, next: 'Set the secret again' });
   await set('a', 'again');
   assert.equal(await read('a'), 'again');
+});
+
+test("after a theft, the cluster's own keys are replaced when the rotation has ended, and values stay", async (t) => {
+  const { all, context, hooks, read, rotate, secrets, set } = await bed(t);
+  const { version } = await set('a', 'a');
+  const content = { scope: '_', name: 'a', value: Buffer.from('a') };
+  const own = async () => [await secrets.publicKey(), await secrets.internalRoot(), ...(await secrets.versionsOf([content]))];
+  const before = await own();
+  let early: Promise<unknown> | undefined;
+  hooks.before = async (operations) => {
+    if (writesValue(operations.filter(({ type }) => type === 'put')))
+      await (early ??= context.askAboutKey({ action: 'replace-own' }).catch((thrown: PhotonError) => thrown.code));
+  };
+  await rotate();
+  assert.deepEqual([await early, await own()], ['conflict', before]);
+  await rotate({ is_stolen: true });
+  assert.deepEqual(await all(prefixOf(clusterId, 'secret-value', '_cluster')), []);
+  assert.equal(new Set([...before, ...(await own())]).size, 6);
+  assert.deepEqual([await read('a'), (await secrets.read(content)).version], ['a', version]);
+  assert.match((await all('')).join(), /master_key_own_keys_replaced/);
 });

@@ -17,6 +17,7 @@ const finalCodes: readonly ErrorCode[] = [
   'already_exists',
   'conflict',
   'api_denied',
+  'store_full',
 ];
 
 /** The caller must call `close`. */

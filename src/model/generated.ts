@@ -2898,6 +2898,10 @@ export interface Secret {
      * The person, or `controller`.
      */
     created_by: string;
+    /**
+     * Size of the value in blocks of 16 KiB; absent for one block.
+     */
+    blocks?: number;
   }[];
 }
 /**

@@ -197,7 +197,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
       target = undoTarget(service, records, status, toRevision);
       resumed = updateOf(service).paused;
       next = withRevision(service, target);
-      checkVersions(next, versionsOf);
+      checkVersions(next, versionsOf, target);
       undone = differences(withPause(service, false), next);
       return next;
     },

@@ -11,6 +11,13 @@ import { follow, printResult, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
 
 const keyIsLost = ['--key-is-lost', 'continue without the previous key: every secret must be set again', false] as const;
+const keyIsStolen = [
+  '--key-is-stolen',
+  "also replace the cluster's own keys, for secret encrypt, tls internal and versions",
+  false,
+] as const;
+const afterTheft =
+  "The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: photoncloud-ctl tls root\n";
 const backupFollows = 'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
 
 export function addRotateKeyCommand(secret: Command, action: Action): void {
@@ -19,9 +26,10 @@ export function addRotateKeyCommand(secret: Command, action: Action): void {
     .description('replace the master key, and encrypt all secrets again')
     .option('--to-disk', 'after cluster seal: keep the new key on the disks of the controllers', false)
     .option(...keyIsLost)
+    .option(...keyIsStolen)
     .action(
       action(async (context, options) => {
-        const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost });
+        const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
         printResult(context, result, () => context.terminal.out(`the master key is now ${result.key_id}\n`));
         context.terminal.err(backupFollows);
         return exitCodes.done;
@@ -34,18 +42,21 @@ export function addSealCommands(cluster: Command, action: Action, stdin: () => P
     .command('seal')
     .description(`replace the master key by one that is on no disk, and print its ${shareCount} shares`)
     .option(...keyIsLost)
-    .action(action((context, options) => seal(context, options.keyIsLost)));
+    .option(...keyIsStolen)
+    .action(action((context, options) => seal(context, options.keyIsLost, options.keyIsStolen)));
   cluster
     .command('unseal')
     .description('give shares of the master key to the controllers, at a prompt or on standard input')
     .action(action((context) => unseal(context, stdin)));
 }
 
-function rotate(context: Context, input: Parameters<typeof rotateKey>[1]): Promise<{ key_id: string }> {
-  return follow(rotateKey(context, input), ({ step }) => context.terminal.err(`${visible(step)}\n`));
+async function rotate(context: Context, input: Parameters<typeof rotateKey>[1]): Promise<{ key_id: string }> {
+  const result = await follow(rotateKey(context, input), ({ step }) => context.terminal.err(`${visible(step)}\n`));
+  if (input.is_stolen) context.terminal.err(afterTheft);
+  return result;
 }
 
-async function seal(context: Context, isLost: boolean): Promise<number> {
+async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<number> {
   const { terminal } = context;
   const result = await splitNewKey(context, { is_lost: isLost });
   terminal.err(`The shares, shown only this once. Give each to another person: without ${sharesNeeded} of them, all secrets are lost.\n\n`);
@@ -53,7 +64,7 @@ async function seal(context: Context, isLost: boolean): Promise<number> {
   terminal.err('\nKeep previous shares until this command has ended.\n');
   if (terminal.ask && (await terminal.ask('Type yes when the shares are saved: ')).trim() !== 'yes')
     throw new PhotonError('aborted', 'nothing was changed, and these shares are void');
-  await rotate(context, { shares: result.shares, is_lost: isLost });
+  await rotate(context, { shares: result.shares, is_lost: isLost, is_stolen: isStolen });
   terminal.err(
     `The master key is on no disk. Each time that all controllers have stopped: photoncloud-ctl cluster unseal\n${backupFollows}`,
   );

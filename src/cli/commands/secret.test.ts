@@ -92,6 +92,34 @@ test('set updates all users and says what that does; the same manifest and the s
   await expect(run(context, ['secret', 'history', 'token']), 0, /api, proxy\n[0-9a-f]{16} .*anna@ops-1 +-\n$/);
 });
 
+test('apply warns of a previous version that a manifest names', async () => {
+  const context = await withToken(serviceOf('web'));
+  const pinned = [serviceOf('web', (await stored(context, 'web')).run?.secrets?.[0])];
+  await expect(apply(context, pinned), 0, /^service\/web unchanged\n$/);
+  const warning = /service\/web: \$.run.secrets\[0\].version: [0-9a-f]{16} is a previous version of secret\/token/;
+  await expect(apply(context, [...pinned, await encrypted(context, 'two')]), 0, warning);
+  await expect(apply(context, pinned), 0, warning);
+  assert.equal(await valueIn(context, 'web'), 'one');
+});
+
+test('apply refuses a missing secret of a route, and list shows the service of the route as a user', async () => {
+  for (const route of [{ basic_auth: 'token' }, { tls: 'secret', tls_secret: 'token' }]) {
+    const context = await cluster();
+    const web = {
+      ...serviceOf('web', {}, { secrets: [] }),
+      protocol: 'http',
+      ports: { http: 80 },
+      routes: [{ host: 'shop.org', ...route }],
+    };
+    await expect(apply(context, [web]), 2, /needs secret\/token, which does not exist.*secret create token$/s);
+    assert.equal(await stored(context, 'web'), null);
+    await set(context, 'one');
+    await expect(apply(context, [web]), 0, /created/);
+    await expect(run(context, ['secret', 'list']), 0, /USED BY\ntoken .* web\n$/);
+    await expect(run(context, ['secret', 'delete', 'token']), 4, /in use by service\/web/);
+  }
+});
+
 test('a second set completes an interrupted one', async () => {
   const context = await withToken(serviceOf('web'));
   await vaultOf(context).put({ scope: '_', name: 'token', value: Buffer.from('two') }, context.operator);
@@ -169,8 +197,12 @@ test('an undo names its versions: those of the revision, unless they change with
   const versions = `uses version ${one} of the secret token, not the current one\n +uses version ${two} of the secret token\n`;
   await expect(run(context, ['rollout', 'undo', 'web']), 0, new RegExp(versions));
   await apply(context, [serviceOf('web', {}, { secrets: [] })]);
-  await run(context, ['secret', 'delete', 'token']);
-  await expect(run(context, ['rollout', 'undo', 'web']), 2, /secret create token/);
+  await expect(run(context, ['secret', 'delete', 'token']), 0, /service\/web can no longer be rolled back/);
+  await expect(
+    run(context, ['rollout', 'undo', 'web']),
+    2,
+    /could not roll back to revision 1: it needs secret\/token, which does not exist/,
+  );
 });
 
 async function encrypted(context: TestContext, input: string, ...flags: string[]): Promise<object> {

@@ -132,6 +132,23 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
   assert.equal(String((await vaultOf(context).read({ scope: 'shop', name: 'token' }, undefined, 'anna')).value), 'mine');
 });
 
+test('the passwords of deleted services stay as long as their data, and a note says how to delete them', async () => {
+  const context = await cluster();
+  const [db, names] = ['db: { image: db, environment: { PASSWORD: a } }', () => secretNames(context, 'shop')];
+  const volumeKey = keyOf('demo', 'volume', 'shop-db', '0');
+  await deploy(context, `services: { web: { image: web }, ${db} }`);
+  await putAs(context, volumeKey, { service: 'shop-db', slot: '0', node_id: 'a', sources: ['data'], created_at: '2026-12-01T00:00:00Z' });
+  assert.equal(await deploy(context, web('init: true'), '--prune'), 0);
+  assert.deepEqual(await names(), ['compose.env.shop-db']);
+  const printed = await printedBy(context, () => ctl(context, 'stack', 'delete', 'shop', '--force'));
+  assert.match(printed, /passwords .* stay .*\n +photoncloud-ctl secret delete compose.env.shop-db --stack shop\n/);
+  assert.equal(await ctl(context, 'secret', 'delete', 'compose.env.shop-db', '--stack', 'shop'), 0);
+  await context.store.transact([], [{ type: 'delete', key: volumeKey }]);
+  await deploy(context, web('environment: { A: b }, volumes: ["data:/data"]', 'volumes: { data: {} }'));
+  await ctl(context, 'stack', 'delete', 'shop', '--force');
+  assert.deepEqual(await names(), ['compose.env.shop-web']);
+});
+
 test('an operator who is asked to grant a stored service sees the values of its variables, and a pipeline does not', async () => {
   const context = await cluster();
   await deploy(context, web('environment: { LD_PRELOAD: /evil.so }'));

@@ -22,7 +22,7 @@ import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.
 import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/records/history.ts';
 import type { Written } from '#ops/records/written.ts';
-import { pinVersions, readVersions } from '#ops/secrets/versions.ts';
+import { outdatedVersions, pinVersions, readVersions } from '#ops/secrets/versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
 import { type Change, subjectOf, type Verdict } from './change.ts';
 
@@ -52,6 +52,8 @@ export async function planChanges(
     changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole)))));
   }
   if (!whole) {
+    for (const { manifest, notes } of changes)
+      if (manifest.kind === 'service') notes.push(...outdatedVersions(manifest.record as Service, versionsOf));
     await addWarnings(context, changes);
     await noteStalledRollouts(context, changes);
   }

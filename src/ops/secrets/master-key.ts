@@ -27,11 +27,12 @@ export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 
 
 /**
  * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each step, and returns when
- * no live controller has the previous key. Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
+ * no live controller has the previous key. With `is_stolen`, it then replaces the cluster's own keys.
+ * Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
  */
 export async function* rotateKey(
   context: KeysContext,
-  input: Omit<KeyRequest, 'action'>,
+  { is_stolen: isStolen, ...input }: Omit<KeyRequest, 'action'> & { is_stolen?: boolean },
 ): AsyncGenerator<{ step: string }, { key_id: string }> {
   const { clock, signal } = context;
   const { key_id: id = '' } = await context.askAboutKey({ ...input, action: 'rotate' });
@@ -41,9 +42,14 @@ export async function* rotateKey(
     if ((record.next ?? record.current) !== id)
       throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, { next: 'See: photoncloud-ctl audit list' });
     const step = rotationStep(record, id, await liveControllers(context));
-    if (step === undefined) return { key_id: id };
+    if (step === undefined) {
+      if (isStolen) await context.askAboutKey({ action: 'replace-own' });
+      return { key_id: id };
+    }
     if (clock.monotonic() > untilMs)
-      throw new PhotonError('timeout', `timed out while ${step}; the rotation continues`, { next: 'See: photoncloud-ctl status' });
+      throw new PhotonError('timeout', `timed out while ${step}; the rotation continues`, {
+        next: `See: photoncloud-ctl status${isStolen ? ". Then run the command again: the cluster's own keys are not replaced yet" : ''}`,
+      });
     if (step !== last) yield { step };
     last = step;
   }

@@ -20,6 +20,7 @@ import { readValid } from '#ops/records/change.ts';
 import { checkExists, entryOf, listKind, readOne } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
+import { findUsers } from '#store/secrets/uses.ts';
 import { planSecrets, recordOfSecret, writeSecrets } from './change.ts';
 import { type SecretsContext, withSecrets } from './context.ts';
 
@@ -121,11 +122,15 @@ export async function showSecret(
   return { version, value: value.toString('base64') };
 }
 
-/** Deletes all versions. Throws `conflict` if the secret is in use. */
+/** Deletes all versions, with a note for each service that loses a rollback. Throws `conflict` if the secret is in use. */
 export async function deleteSecret(context: SecretsContext, input: SecretName): Promise<Written[]> {
   const id = parseSecretId(input);
+  const revisions = (await findUsers(context, id.scope, [id.name])).filter(({ kind }) => kind === 'revision');
   await withSecrets(context, (secrets) => secrets.delete(id));
-  return [{ ...recordOfSecret(context, id), action: 'deleted' }];
+  const notes = [
+    ...new Set(revisions.map(({ service }) => `service/${service} can no longer be rolled back to the revisions that use it`)),
+  ];
+  return [{ ...recordOfSecret(context, id), action: 'deleted', ...(notes.length > 0 && { notes }) }];
 }
 
 /** The key to which the values of manifests are encrypted. */

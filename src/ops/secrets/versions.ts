@@ -1,9 +1,9 @@
 // Writes the versions of secrets into services, and checks that they exist. Needs no controller.
 import { PhotonError } from '#model/errors.ts';
-import type { Secret, Service } from '#model/generated.ts';
+import type { Secret, Service, ServiceRevision } from '#model/generated.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { explainReason } from '#model/reasons.ts';
-import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets.ts';
+import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/access.ts';
@@ -33,13 +33,26 @@ export function pinVersions(service: Service, versionsOf: VersionsOf): Service {
   return pinned;
 }
 
-/** Throws `invalid_argument` if a secret of the service, or its version, does not exist. */
-export function checkVersions(service: Service, versionsOf: VersionsOf): void {
+/** A note for each version that the service names although its secret has a newer one. */
+export function outdatedVersions(service: Service, versionsOf: VersionsOf): string[] {
+  return secretsOf(service).flatMap(({ version, ...id }, at) => {
+    const [current] = versionsOf(id);
+    if (version === undefined || version === current || isOfDeployment(id.name)) return [];
+    return `$.run.secrets[${at}].version: ${version} is a previous version of ${secretTitle(id)}; to use the current one, omit the field`;
+  });
+}
+
+/** Throws `invalid_argument` if a secret of the service, or its version, does not exist. `restored`: the revision of a rollback. */
+export function checkVersions(service: Service, versionsOf: VersionsOf, restored?: ServiceRevision): void {
   const ofRoutes = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
   const [missing] = [...secretsOf(service), ...ofRoutes].flatMap((used) => secretMissing(used, versionsOf(used)) ?? []);
-  if (missing)
-    throw new PhotonError('invalid_argument', `${explainReason(missing).message}; nothing was written`, {
-      where: `service/${service.name}`,
-      next: nextStep(missing.code, {}, missing.details),
+  if (!missing) return;
+  const [where, problem] = [`service/${service.name}`, `${explainReason(missing).message}; nothing was written`];
+  // A new secret of that name would have another version.
+  if (restored && missing.details.version !== undefined)
+    throw new PhotonError('invalid_argument', `could not roll back to revision ${restored.number}: it ${problem}`, {
+      where,
+      next: 'Apply the manifest or deploy the compose files of that revision instead',
     });
+  throw new PhotonError('invalid_argument', problem, { where, next: nextStep(missing.code, {}, missing.details) });
 }

@@ -120,7 +120,7 @@ export async function* rollbackStack(
     const target = undoTarget(service, await rolloutHistory(context, { service: service.name }), undefined, revision);
     const key = keyOf(context.clusterId, 'service', service.name);
     const record = withRevision(service, target);
-    checkVersions(record, await readVersions(context, [record]));
+    checkVersions(record, await readVersions(context, [record]), target);
     return { kind: 'service', key, record, before: service } as const;
   });
   await confirmedGrants(context, subjects, { ...consent, isUndo: true });

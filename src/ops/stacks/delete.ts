@@ -1,4 +1,4 @@
-// Deletes the services, jobs and policies of a stack, and the secrets of its deployments. Its data and the secrets of people stay.
+// Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay; those of its deployments stay with the data.
 import { count } from '#model/count.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, Volume } from '#model/generated.ts';
@@ -29,11 +29,11 @@ export async function* deleteStack(
   if (force !== true)
     throw new PhotonError('invalid_argument', `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`, {
       where: `stack ${stack}`,
-      next: `To delete them, add --force. The data in their volumes stays, but not the passwords of their compose file: see photoncloud-ctl stack env ${stack}`,
+      next: 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file',
     });
   const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
   const secrets = await secretNames(context, stack);
-  records.push(...(yield* deleteUnused(context, stack, secrets)));
+  records.push(...(yield* deleteUnused(context, stack, secrets, services)));
   yield { type: 'deleted', records };
   const created = secrets.filter((name) => !isOfDeployment(name));
   if (created.length > 0)

@@ -122,7 +122,14 @@ export async function* deployStack(
   const unused = new Set<AnyRecord | undefined>([...(prune ? left.services : []), ...left.policies]);
   const found = [...present.services, ...present.policies].filter((one) => unused.has(entryOf(one)?.record));
   const records = await Promise.all(found.map((one) => deleteFound(context, one)));
-  records.push(...(yield* deleteUnused(context, input.stack, others)));
+  records.push(
+    ...(yield* deleteUnused(
+      context,
+      input.stack,
+      others,
+      present.services.filter((one) => found.includes(one)),
+    )),
+  );
   yield { type: 'deleted', records };
   return [...written, ...records];
 }

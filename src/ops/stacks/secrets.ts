@@ -6,10 +6,11 @@ import type { Secret, Service } from '#model/generated.ts';
 import { secretCommand } from '#model/reasons/commands.ts';
 import { deploymentSecretName, encodeVariables, isOfDeployment, type SecretContent, type SecretVersionId } from '#model/secrets.ts';
 import type { OpContext } from '#ops/context.ts';
-import { entryOf, listKind } from '#ops/records/read.ts';
+import { entryOf, type Found, idsOfFound, listKind } from '#ops/records/read.ts';
 import type { Written } from '#ops/records/written.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
 import { type Secrets, type SecretsContext, withSecrets } from '#ops/secrets/context.ts';
+import { keepsData } from '#plan/secrets/users.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import type { MessageEvent } from './events.ts';
 
@@ -67,16 +68,29 @@ export async function secretNames(context: OpContext, stack: string): Promise<st
   return (await listKind(context, 'secret', [stack])).flatMap((one) => (entryOf(one)?.record as Secret | undefined)?.name ?? []);
 }
 
-/** Deletes those of the secrets that a deployment made, and that no service, instance or kept revision needs. A failure is only a warning. */
+/**
+ * Deletes those of the secrets that a deployment made, and that no service, instance, kept revision or data needs. `services`: those that the
+ * caller has just deleted. A failure is only a warning.
+ */
 export async function* deleteUnused(
   context: SecretsContext,
   scope: string,
   names: readonly string[],
+  services: readonly Found[],
 ): AsyncGenerator<MessageEvent, Written[]> {
-  const { clusterId, store } = context;
-  const unused: string[] = [];
-  for (const name of names.filter(isOfDeployment)) if ((await findUsers(store, clusterId, { scope, name })).length === 0) unused.push(name);
+  const own = names.filter(isOfDeployment);
+  const users = await findUsers(context, scope, own);
+  const unused = own.filter((name) => !users.some((user) => user.name === name));
   if (unused.length === 0) return [];
+  const servicesOf = async (kind: 'service' | 'volume') => (await listKind(context, kind)).map((one) => idsOfFound(one)[0] ?? '');
+  const [existing, withVolume] = await Promise.all([servicesOf('service'), servicesOf('volume')]);
+  const ended = services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
+  if (keepsData(scope, { deleted: ended, existing, withVolume })) {
+    const message = 'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
+    yield { type: 'note', message };
+    for (const name of unused) yield { type: 'note', message: `  ${secretCommand('delete', { scope, name })}` };
+    return [];
+  }
   const deleted: Written[] = [];
   try {
     await withSecrets(context, async (port) => {

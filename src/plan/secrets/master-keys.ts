@@ -4,9 +4,12 @@
 import type { Controller, MasterKeys } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 
-/** What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the cluster. */
+/**
+ * What an operator asks a controller. `split` only returns the shares of a new key; `rotate` with them seals the cluster. `replace-own`
+ * replaces the cluster's own keys.
+ */
 export interface KeyRequest {
-  action: 'split' | 'rotate' | 'unseal';
+  action: 'split' | 'rotate' | 'replace-own' | 'unseal';
   shares?: string[];
   /** Replace a sealed key by one on disk. */
   to_disk?: boolean;

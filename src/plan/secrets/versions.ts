@@ -3,6 +3,7 @@ import type { Run, Secret, Service } from '#model/generated.ts';
 import { type Reason, reasonOf } from '#model/reasons.ts';
 import { scopeOf, withVersionsOf } from '#model/secrets.ts';
 import type { UsedSecret } from './access.ts';
+import type { SecretUser } from './users.ts';
 
 type Versions = Secret['versions'];
 
@@ -13,13 +14,13 @@ export const keptVersions = 10;
 export function nextVersions(
   previous: Versions,
   next: Versions[number],
-  inUse: ReadonlySet<string>,
+  users: readonly SecretUser[],
 ): { kept: Versions; dropped: string[] } {
   const all = [next, ...previous.filter(({ version }) => version !== next.version)];
   // A transaction is limited: the next change drops the rest.
   const dropped = all
     .slice(keptVersions)
-    .flatMap(({ version }) => (inUse.has(version) ? [] : [version]))
+    .flatMap(({ version }) => (users.some((user) => user.invalid !== undefined || user.version === version) ? [] : [version]))
     .slice(-keptVersions);
   return { kept: all.filter(({ version }) => !dropped.includes(version)), dropped };
 }

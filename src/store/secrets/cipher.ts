@@ -6,6 +6,9 @@ import type { SecretValue } from '#model/generated.ts';
 import { secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 
+/** The next step for a value that no controller can decrypt. */
+export const setAgain = 'Set the secret again';
+
 const algorithm = 'aes-256-gcm';
 const nonceBytes = 12;
 const tagBytes = 16;
@@ -37,7 +40,7 @@ export function decrypt(master: MasterKey, clusterId: string, id: SecretVersionI
       `could not decrypt version ${id.version}: its record was changed, or belongs to another secret`,
       {
         where: secretTitle(id),
-        next: 'Set the secret again',
+        next: setAgain,
       },
     );
   }

@@ -1,8 +1,10 @@
 // Decrypts a registry login, for a controller.
 import { PhotonError } from '#model/errors.ts';
+import { loginCommand } from '#model/reasons/commands.ts';
 import { secretTitle } from '#model/secrets.ts';
-import type { ChosenLogin, RegistryPassword } from '#plan/secrets/logins.ts';
+import { type ChosenLogin, loginIn, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
+import { setAgain } from './cipher.ts';
 import type { Vault } from './vault.ts';
 
 /** Throws as `Vault.value`, and `invalid_config` without a vault. */
@@ -13,7 +15,13 @@ export async function openLogin(vault: Pick<Vault, 'value'> | undefined, { secre
       where: secretTitle(secret),
       next: 'Start it with the CA directory (--ca-dir); if it has one, read its log',
     });
+  const value = await vault.value(secret).catch((thrown: unknown) => {
+    const login = loginIn(secret);
+    if (!login || !(thrown instanceof PhotonError) || thrown.next !== setAgain) throw thrown;
+    const next = `Log in again: ${loginCommand(login.registry, login.stack)}`;
+    throw new PhotonError(thrown.code, thrown.message, { where: secretTitle(secret), next });
+  });
   // The controller that stored it has checked its form.
-  const { password, username } = JSON.parse(String(await vault.value(secret))) as RegistryPassword;
+  const { password, username } = JSON.parse(String(value)) as RegistryPassword;
   return { ...rest, login: { username, password } };
 }

@@ -3,10 +3,10 @@
 import { encodeRecord, type Entry, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { MasterKeys } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
 import { clusterScope } from '#model/secrets.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
-import type { Log, Store } from '#platform/ports.ts';
+import type { KeyValue, Log, Store } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt } from './cipher.ts';
 
@@ -63,15 +63,11 @@ function attempt(convert: () => string): string | undefined {
   }
 }
 
-/** Deletes the records of those of the cluster's own keys that none of `usable` decrypts, so that controllers create new ones. */
-export async function lostOwnSecrets({ clusterId, store }: Place, usable: readonly string[]): Promise<Write[]> {
-  const writes: Write[] = [];
-  for (const kv of (await store.list(prefixOf(clusterId, 'secret', clusterScope))).kvs) {
-    const parsed = parseEntry(clusterId, kv);
-    if (!parsed?.ok || parsed.kind !== 'secret') continue;
-    const { name, versions } = parsed.entry.record;
-    const { kv: value } = await store.get(keyOf(clusterId, 'secret-value', clusterScope, name, versions[0]?.version ?? 'none'));
-    if (!usable.some((id) => value?.value.includes(id))) writes.push({ key: kv.key, expect: kv.modRevision });
-  }
-  return writes;
+/** Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept` decrypts. */
+export async function ownKeyDeletions({ clusterId, store }: Place, kept: readonly string[]): Promise<Write[]> {
+  const list = async (kind: 'secret' | 'secret-value') => (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
+  const [records, values] = [await list('secret'), await list('secret-value')];
+  const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];
+  const usable = values.filter(({ value }) => kept.some((id) => value.includes(id))).map(nameOf);
+  return [...records, ...values].filter((kv) => !usable.includes(nameOf(kv))).map(({ key, modRevision }) => ({ key, expect: modRevision }));
 }

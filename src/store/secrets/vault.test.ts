@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { keyOf } from '#model/keys.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
+import { loginId } from '#plan/secrets/logins.ts';
+import { openLogin } from './logins.ts';
 
 const id = { scope: 'shop', name: 'token' };
 const content = (text: string, other = {}) => ({ ...id, ...other, value: Buffer.from(text) });
@@ -65,4 +67,49 @@ test('a secret in use is not deleted, and old versions are kept only while they 
     (await context.store.list('')).kvs.filter(({ key }) => key.includes('/shop/')),
     [],
   );
+});
+
+test('an invalid record that may use a secret keeps all its versions', async () => {
+  const [ofService, other] = [keyOf('demo', 'service', 'shop-web'), { ...service(''), run: { image: 'web:1' } }];
+  const [assignment, revision] = [keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0'), keyOf('demo', 'revision', 'shop-web', 'abc')];
+  for (const [key, record, stack, isKept] of [
+    [assignment, {}, 'shop', true],
+    [revision, {}, 'shop', true],
+    [ofService, { secrets: ['token'] }, 'shop', true],
+    [assignment, { secrets: ['token'] }, 'blog', true],
+    [assignment, {}, 'blog', false],
+  ] as const) {
+    const context = opContext();
+    const vault = vaultOf(context);
+    await putAs(context, ofService, { ...other, stack });
+    await putAs(context, key, record);
+    const first = await vault.put(content('first'), 'anna');
+    for (let at = 0; at < 10; at++) await vault.put(content(String(at)), 'anna');
+    assert.equal(await vault.value({ ...id, ...first }).then(Boolean, () => false), isKept, key);
+    if (key === assignment && isKept) await assert.rejects(vault.delete(id, 'anna'), /in use by the invalid record .*web-0/);
+  }
+});
+
+test('concurrent values do not exceed the room of a stack, and a deletion frees it', async () => {
+  const context = opContext();
+  const vault = vaultOf(context);
+  const large = { ...id, value: Buffer.alloc(20_000) };
+  await vault.put(large, 'anna');
+  const key = keyOf('demo', 'secret', id.scope, id.name);
+  const stored = (await context.store.get(key)).kv?.value ?? '';
+  await putAs(context, key, JSON.parse(stored.replace('"blocks":2', '"blocks":4095')) as object);
+  const results = await Promise.allSettled(['a', 'b'].map((name) => vault.put(content('a', { name }), 'anna')));
+  assert.match(results.map((one) => (one.status === 'rejected' ? String(one.reason) : 'stored')).join(), /^stored,.*more than 64 MiB/);
+  await vault.delete(id, 'anna');
+  await vault.put(content('a', { name: 'b' }), 'anna');
+});
+
+test('the error of a login that no key decrypts names the command to log in', async () => {
+  const context = opContext();
+  const [vault, login] = [vaultOf(context), loginId('example.org', 'shop')];
+  const { version } = await vault.put(content('{}', login), 'anna');
+  await putAs(context, keyOf('demo', 'secret-value', login.scope, login.name, version), {});
+  await assert.rejects(openLogin(vault, { secret: { ...login, version } }), {
+    next: 'Log in again: photoncloud-ctl registry login example.org --user USER --stack shop',
+  });
 });

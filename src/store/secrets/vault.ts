@@ -3,18 +3,21 @@
 // service or an instance uses is not deleted. A new version displaces none that a kept revision names.
 // Callers must: check who asks.
 import { createHmac, randomBytes } from 'node:crypto';
+import PQueue from 'p-queue';
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Secret } from '#model/generated.ts';
-import { keyOf, prefixOf } from '#model/keys.ts';
+import { keyOf, parseKey, prefixOf } from '#model/keys.ts';
 import { clusterScope, decodeVariables, type SecretContent, type SecretId, secretTitle, type SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
+import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts';
+import { describeUsers } from '#plan/secrets/users.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
-import type { Clock, Guard, Store } from '#platform/ports.ts';
+import type { Clock, Guard, KeyValue, Store } from '#platform/ports.ts';
 import type { Act, AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
-import { decrypt, encrypt } from './cipher.ts';
+import { decrypt, encrypt, setAgain } from './cipher.ts';
 import { findUsers } from './uses.ts';
 
 /** The master keys of one controller. Both calls throw `invalid_config` if it lacks the key. */
@@ -43,6 +46,8 @@ const attempts = 16;
 /** Every call throws the `store_*` errors, and `invalid_config` if this controller lacks the master key. */
 export class Vault {
   readonly #options: VaultOptions;
+  /** One at a time, or all would count on the same free room. */
+  readonly #puts = new PQueue({ concurrency: 1 });
 
   constructor(options: VaultOptions) {
     this.#options = options;
@@ -65,10 +70,10 @@ export class Vault {
     return { version, variables: Object.fromEntries([...entries.keys()].map((name, at) => [name, fingerprints[at] ?? ''])) };
   }
 
-  /** Makes a value the current version. With `isNew` it throws `already_exists`. */
+  /** Makes a value the current version. Throws as `spaceRefusal`, and with `isNew` `already_exists`. */
   async put(content: SecretContent, actor: string, isNew = false): Promise<Stored> {
     const [version = ''] = await this.versionsOf([content]);
-    return { version, changed: await this.#put({ ...content, version }, actor, isNew) };
+    return { version, changed: await this.#puts.add(() => this.#put({ ...content, version }, actor, isNew)) };
   }
 
   /** Throws `not_found`, and `invalid_record` if the value can't be decrypted. Leaves no audit record. */
@@ -80,7 +85,7 @@ export class Vault {
     if (!parsed?.ok || parsed.kind !== 'secret-value')
       throw new PhotonError('invalid_record', `the record of version ${id.version} is invalid`, {
         where: secretTitle(id),
-        next: 'Set the secret again',
+        next: setAgain,
       });
     const { ciphertext, key_id: keyId } = parsed.entry.record;
     try {
@@ -107,11 +112,13 @@ export class Vault {
     await this.#retry(id, async () => {
       const { key, expect } = await this.#record(id);
       if (expect === 0) throw missing(id);
-      const users = (await findUsers(store, clusterId, id)).filter(({ kind }) => kind !== 'revision');
+      const users = (await findUsers(this.#options, id.scope, [id.name])).filter(({ kind }) => kind !== 'revision');
       if (users.length > 0)
-        throw new PhotonError('conflict', `is in use by ${[...new Set(users.map(({ service }) => `service/${service}`))].join(', ')}`, {
+        throw new PhotonError('conflict', `is in use by ${describeUsers(users)}`, {
           where: secretTitle(id),
-          next: 'Remove it there, and wait until the rollout has ended',
+          next: users.every(({ invalid }) => invalid)
+            ? 'Fix or delete what is invalid'
+            : 'Remove it there, and wait until the rollout has ended',
         });
       const { kvs } = await store.list(prefixOf(clusterId, 'secret-value', id.scope, id.name), { keysOnly: true });
       const writes = [{ key, expect }, ...kvs.map((kv) => ({ key: kv.key, expect: kv.modRevision }))];
@@ -146,17 +153,21 @@ export class Vault {
           () => true,
         ));
       if (!isChanged) return true;
-      const users = versions.length < keptVersions ? [] : await findUsers(store, clusterId, content);
-      const next = { version, created_at: timestamp(clock.now()), created_by: actor };
-      const { dropped, kept } = nextVersions(versions, next, new Set(users.flatMap((user) => user.version ?? [])));
-      const { kvs } = await store.list(prefixOf(clusterId, 'secret-value', scope, name), { keysOnly: true });
+      const users = versions.length < keptVersions ? [] : await findUsers(this.#options, scope, [name]);
+      const blocks = blocksOf(content.value.length);
+      const next = { version, created_at: timestamp(clock.now()), created_by: actor, ...(blocks > 1 && { blocks }) };
+      const { dropped, kept } = nextVersions(versions, next, users);
+      const record: Secret = { scope, name, versions: kept };
+      const { kvs } = await store.list(prefixOf(clusterId, 'secret-value'), { keysOnly: true });
+      const refusal = spaceRefusal(await this.#space(kvs), record);
+      if (refusal) throw refusal;
       const writeOf = (one: string): Write => {
         const valueKey = this.#valueKey({ scope, name, version: one });
         return { key: valueKey, expect: kvs.find((kv) => kv.key === valueKey)?.modRevision ?? 0 };
       };
       const master = await keys.current();
       const writes = [
-        { key, expect, value: encodeRecord({ scope, name, versions: kept } satisfies Secret) },
+        { key, expect, value: encodeRecord(record) },
         { ...writeOf(version), value: encodeRecord(encrypt(master.key, clusterId, content, content.value)) },
         ...dropped.map(writeOf),
       ];
@@ -164,6 +175,19 @@ export class Vault {
       return this.#commit(writes, { actor, action, subject: secretTitle(content), reason: `version ${version}` }, [master.guard]);
     });
     return isChanged;
+  }
+
+  async #space(values: readonly KeyValue[]): Promise<SecretSpace> {
+    const { clusterId, store } = this.#options;
+    const { kvs } = await store.list(prefixOf(clusterId, 'secret'));
+    return {
+      values: values.flatMap(({ key }) => (parseKey(clusterId, key)?.ids as SecretVersionId | undefined) ?? []),
+      large: kvs.flatMap((kv) => {
+        // Parsing thousands of records would block the event loop.
+        const parsed = kv.value.includes('"blocks"') ? parseEntry(clusterId, kv) : undefined;
+        return parsed?.ok && parsed.kind === 'secret' ? [parsed.entry.record] : [];
+      }),
+    };
   }
 
   /** Undefined if the secret does not exist. */

@@ -1,0 +1,36 @@
+// Decides which logins, secrets of routes and internal certificates a node gets. Pure.
+import { abilitiesOf } from '#model/drivers.ts';
+import type { Assignment, IngressTable } from '#model/generated.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets.ts';
+import { registryHostOf } from '#plan/shared/image.ts';
+
+/** Why the node of this instance gets no login for the registry; undefined if it does. */
+export function loginRefusal(
+  { image_digest: digest, instance_id: instance, run = {}, service }: Assignment,
+  registry: string,
+): string | undefined {
+  const image = digest ?? run.image;
+  if (image !== undefined && abilitiesOf(run).hasImage && registryHostOf(image) === registry) return undefined;
+  return `the instance ${service}/${instance} has no image of this registry`;
+}
+
+/** A node, as the store has it now. */
+export interface RoutingNode {
+  id: string;
+  exists: boolean;
+  isAlive: boolean;
+  table: IngressTable | undefined;
+}
+
+/** Why the node gets neither this version nor a certificate for this host; undefined if it does. */
+export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked: SecretVersionId | { host: string }): string | undefined {
+  if (!exists) return `the node ${id} does not exist`;
+  // Its table is not updated.
+  if (!isAlive) return `the node ${id} has no lease`;
+  if ('host' in asked)
+    return table?.https?.hosts.some(({ host, tls }) => host === asked.host && tls === 'internal')
+      ? undefined
+      : `the node ${id} has no such host with tls internal`;
+  const isUsed = table?.secrets?.some((one) => secretKey(one) === secretKey(asked) && one.version === asked.version);
+  return isUsed ? undefined : `no route of the node ${id} uses this version`;
+}

@@ -1,0 +1,67 @@
+// Decides which records need a secret. Pure.
+// Guarantees: an invalid record needs every version of each secret that it may name.
+import { parseEntry } from '#model/entry.ts';
+import type { Service } from '#model/generated.ts';
+import { parseKey } from '#model/keys.ts';
+import { scopeOf, type SecretId } from '#model/secrets.ts';
+import { routeSecretsOf, secretsOf } from './access.ts';
+
+/** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
+export const userKinds = ['service', 'assignment', 'revision'] as const;
+
+export interface SecretUser {
+  /** Of the secret. */
+  name: string;
+  kind: (typeof userKinds)[number];
+  service: string;
+  /** Absent for a route, which follows the current version. */
+  version?: string | undefined;
+  /** The key of its record, if that is invalid. */
+  invalid?: string;
+}
+
+/** The users of these secrets of one scope. The instances of a deleted service only end, and do not count. */
+export function usersIn(
+  clusterId: string,
+  stored: readonly Parameters<typeof parseEntry>[1][],
+  { names, scope }: { scope: string; names: readonly string[] },
+): SecretUser[] {
+  /** Undefined for an invalid service. */
+  const scopes = new Map<string, string | undefined>();
+  const isAsked = (id: SecretId): boolean => id.scope === scope && names.includes(id.name);
+  return stored.flatMap((kv): SecretUser[] => {
+    const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
+    const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
+    if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
+    const possible = scopes.get(service) === scope ? names : names.filter((name) => kv.value.includes(`"${name}"`));
+    if (kind !== 'service' && possible.length === 0) return [];
+    const parsed = parseEntry(clusterId, kv);
+    if (kind === 'service') scopes.set(service, parsed?.ok ? scopeOf((parsed.entry.record as Service).stack) : undefined);
+    if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
+    const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];
+    if (parsed.kind === 'service') used.push(...secretsOf(parsed.entry.record), ...routeSecretsOf(parsed.entry.record));
+    if (parsed.kind === 'assignment') used.push(...secretsOf(parsed.entry.record));
+    // A revision has no stack of its own.
+    if (parsed.kind === 'revision')
+      used.push(...secretsOf(parsed.entry.record.spec).map((one) => ({ ...one, scope: scopes.get(service) ?? scope })));
+    return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
+  });
+}
+
+/** The users as a message names them. */
+export function describeUsers(users: readonly SecretUser[]): string {
+  return [...new Set(users.map(({ invalid, service }) => (invalid ? `the invalid record ${invalid}` : `service/${service}`)))].join(', ');
+}
+
+/** Whether data of deleted services of a stack stays, whose passwords its secrets may be. `withVolume`: the services of all volume records. */
+export function keepsData(
+  stack: string,
+  { deleted, existing, withVolume }: { deleted: readonly Service[]; existing: readonly string[]; withVolume: readonly string[] },
+): boolean {
+  // A volume record names no stack, and a network volume has no record.
+  const isOwn = (service: string): boolean => service.startsWith(`${stack}-`) || deleted.some(({ name }) => name === service);
+  return (
+    withVolume.some((service) => isOwn(service) && !existing.includes(service)) ||
+    deleted.some(({ run }) => run?.volumes?.some((volume) => !volume.read_only))
+  );
+}

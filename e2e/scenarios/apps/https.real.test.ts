@@ -123,6 +123,15 @@ test('with tls internal, each node gets its own certificate from the CA that tls
   );
 });
 
+test('after the theft of the master key, each node gets a certificate of a new internal CA', async () => {
+  const previous = await ctl(['tls', 'root']);
+  await ctl(['secret', 'rotate-key', '--key-is-stolen']);
+  const root = await ctl(['tls', 'root']);
+  assert.notEqual(root, previous);
+  assert.equal(new Set(await serialsOf('wiki.internal', root)).size, 3);
+  assert.match(await ctl(['audit', 'list', '--action', 'certificate_issued']), /host\/wiki\.internal/);
+});
+
 /** The example, with the test's ACME server, a script as its DNS provider, and the operator's credentials. */
 async function applyLegoJob(): Promise<void> {
   const { acme, cluster } = front;

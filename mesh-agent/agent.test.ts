@@ -336,6 +336,19 @@ describe('discovery', () => {
     assert.equal(a?.hits, 0);
   });
 
+  it('an instance accepts calls only after the record of its service is loaded', async () => {
+    const store = mesh.memory.client('mesh');
+    const agent = await mesh.start({}, { store });
+    await waitFor('the policies', () => agent.unready() === undefined);
+    store.setPartition('refused');
+    await startCredit(['credit-0']);
+    const accepting = async () => (await agent.reload()).find(({ service }) => service === 'creditservice')?.instances;
+    assert.deepEqual(await accepting(), []);
+    store.setPartition('none');
+    await clock.runUntil('the record', () => agent.unready() === undefined);
+    assert.deepEqual(await accepting(), ['credit-0']);
+  });
+
   it('broken records are reported and change nothing', async () => {
     await startCredit(['credit-0']);
     await mesh.policy('all', '*', '*', 'strict', true);

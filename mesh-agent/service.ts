@@ -133,9 +133,9 @@ export class MeshService {
     return this.#identity?.fingerprintSha256 ?? '';
   }
 
-  /** Instances that can be called: their own ports and their apps' upstream ports are open, and the policies are known. */
+  /** Instances that can be called: their own ports and their apps' upstream ports are open, and policies and record are known. */
   get accepting(): string[] {
-    return this.#ports.discovery.isKnown && (this.#identity || !this.#config.identity) ? this.#accepting : [];
+    return this.#ports.discovery.isKnown && !this.lacksRecord && (this.#identity || !this.#config.identity) ? this.#accepting : [];
   }
 
   /** Whether the policies are loaded, but the service's own record is not: until then, it refuses callers without mTLS. */

@@ -152,7 +152,7 @@ test('a policy refuses callers at each port, and the log names the port', async 
 
 test('an instance accepts calls only while all its ports are open, and a drain closes each', async () => {
   const accepting = (): string[] => mesh.agent.services().find(({ service }) => service === 'back')?.instances ?? [];
-  assert.deepEqual(accepting(), ['back-0']);
+  await waitFor('the instance to accept calls', () => accepting().includes('back-0'));
   await mesh.place({ name: 'back', instances: [{ ...main, draining: true }] });
   await mesh.agent.reload();
   await clock.advance(defaultLimits.drainOpenMs);

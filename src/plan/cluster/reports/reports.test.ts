@@ -97,7 +97,9 @@ describe('reports of instances', () => {
     confirm(cluster);
     cluster.put('job-run', { service: 'web', run_id: 'r', trigger: 'operator', created_at: timestamp(cluster.nowMs) }, 'web', 'r');
     const outputs = ['r', 'deleted'].map((run) => reportedKeyOf(clusterId, 'a', 'job-output', 'web', run, '0'));
-    for (const key of outputs) cluster.putText(key, '{}');
+    const others = [cluster.key('tls-report', 'a'), cluster.key('calls', 'a')];
+    cluster.put('tls-report', { node_id: 'a', hosts: [] }, 'a');
+    for (const key of [...outputs, cluster.key('calls', 'a')]) cluster.putText(key, '{}');
     cluster.copyReports();
     assert.deepEqual(
       outputs.map((key) => cluster.store.has(key)),
@@ -107,9 +109,11 @@ describe('reports of instances', () => {
     cluster.delete(cluster.key('assignment', 'a', 'web', id));
     cluster.copyReports();
     assert.equal(cluster.store.has(cluster.key('instance-report', 'a', 'web', id)), false);
+    assert.ok(others.every((key) => cluster.store.has(key)));
     cluster.delete(cluster.key('node', 'a'));
     cluster.copyReports();
     assert.equal(cluster.tables.reports.size, 0);
+    assert.ok(others.every((key) => !cluster.store.has(key)));
   });
 });
 

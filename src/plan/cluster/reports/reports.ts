@@ -100,7 +100,7 @@ function copied(key: string, record: Node | ServiceInstance, expect: number): Cl
 }
 
 /** Deletes reports of a deleted node, of instances without an assignment, and the output of deleted runs. */
-function obsolete(tables: ClusterTables, nodeId: string, { instances, node, outputs }: NodeReports): ClusterAction[] {
+function obsolete(tables: ClusterTables, nodeId: string, { instances, node, others, outputs }: NodeReports): ClusterAction[] {
   const { assignments, clusterId, invalid, jobRuns, nodes } = tables;
   const actions: ClusterAction[] = [];
   const forget = (key: string, expect: number, reason: string): void => {
@@ -108,6 +108,7 @@ function obsolete(tables: ClusterTables, nodeId: string, { instances, node, outp
   };
   const isDeleted = !nodes.has(nodeId) && !invalid.has(keyOf(clusterId, 'node', nodeId));
   if (isDeleted && node) forget(node.key, node.modRevision, 'its node is deleted');
+  if (isDeleted) for (const [key, modRevision] of others) forget(key, modRevision, 'its node is deleted');
   for (const [key, { instanceId, modRevision, service }] of instances) {
     const assignment = keyOf(clusterId, 'assignment', nodeId, service, instanceId);
     if (isDeleted || (!assignments.get(service)?.has(assignment) && !invalid.has(assignment)))

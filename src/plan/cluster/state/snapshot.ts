@@ -6,7 +6,7 @@
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/entry.ts';
 import type * as t from '#model/generated.ts';
 import { isReportedKind, parseKey } from '#model/keys.ts';
-import type { Kind } from '#model/kinds.ts';
+import { type Kind, kinds } from '#model/kinds.ts';
 import { secretKey } from '#model/secrets.ts';
 import type { ChosenLogin } from '#plan/secrets/logins.ts';
 import { boundedInstanceReport, boundedNodeReport } from '#plan/cluster/reports/bounds.ts';
@@ -69,6 +69,8 @@ export interface NodeReports {
   readonly instances: Map<string, InstanceReportPlace>;
   /** By key. */
   readonly outputs: Map<string, JobOutputPlace>;
+  /** Key → mod_revision of the reports that the controller only deletes. */
+  readonly others: Map<string, number>;
 }
 
 /** A report about an instance, valid or not. */
@@ -305,7 +307,7 @@ function putCertificate(tables: ClusterTables, parsed: ParsedEntry & { ok: true 
 
 /** Whether an agent wrote it below its node's reports. An invalid report affects nothing but its copy. */
 function isReport(kind: Kind, ids: Readonly<Record<string, string>>): boolean {
-  return kind === 'node-report' || kind === 'instance-report' || (isReportedKind(kind) && ids['node_id'] !== undefined);
+  return kinds[kind].path.startsWith('reports/') || (isReportedKind(kind) && ids['node_id'] !== undefined);
 }
 
 function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
@@ -313,12 +315,18 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   if (kind === 'event') return;
   const { key, modRevision } = parsed.ok ? parsed.entry : parsed.invalid;
   const { node_id: nodeId = '', service = '', instance_id: instanceId = '', run_id: runId = '' } = ids;
-  const reports: NodeReports = tables.reports.get(nodeId) ?? { node: undefined, instances: new Map(), outputs: new Map() };
+  const reports: NodeReports = tables.reports.get(nodeId) ?? {
+    node: undefined,
+    instances: new Map(),
+    outputs: new Map(),
+    others: new Map(),
+  };
   tables.reports.set(nodeId, reports);
   if (kind === 'node-report')
     reports.node =
       parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
   else if (kind === 'job-output') reports.outputs.set(key, { key, service, runId, modRevision });
+  else if (kind !== 'instance-report') reports.others.set(key, modRevision);
   else {
     const record = parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
     reports.instances.set(key, { service, instanceId, modRevision, record });
@@ -331,7 +339,8 @@ function removeReport(tables: ClusterTables, key: string, kind: Kind, nodeId: st
   if (kind === 'node-report') reports.node = undefined;
   reports.instances.delete(key);
   reports.outputs.delete(key);
-  if (!reports.node && reports.instances.size + reports.outputs.size === 0) tables.reports.delete(nodeId);
+  reports.others.delete(key);
+  if (!reports.node && reports.instances.size + reports.outputs.size + reports.others.size === 0) tables.reports.delete(nodeId);
 }
 
 /** Removes the record under a key. */

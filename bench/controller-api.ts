@@ -112,11 +112,10 @@ export async function sendRequests(workerData: RequesterData, withinMs: number):
   return { blockMs, rate };
 }
 
-export function blockFigure(what: string, bursts: readonly { blockMs: number }[], limitMs: number): Figure {
+export function blockFigure(what: string, blockMs: number, limitMs: number): Figure {
   return {
     name: `event loop blocked, ${what}`,
-    // Other programs on this machine can only increase the value.
-    value: Math.min(...bursts.map(({ blockMs }) => blockMs)),
+    value: blockMs,
     unit: 'ms',
     peer: 'limit',
     peerValue: limitMs,

@@ -44,7 +44,7 @@ async function fetchAtOnce(api: RunningApi, authorities: Authorities): Promise<F
   const senders = identities(authorities, nodes + 1).map((own, at) => ({ ...own, bodies: [{ service: 'web', instance_id: `web-${at}` }] }));
   const requests = { port: api.port, ca: authorities.root.certPem, path: paths.instanceSecrets, nodes: senders.slice(1) };
   const bursts = [await sendRequests(requests, 0), await sendRequests(requests, 0), await sendRequests(requests, 0)];
-  return blockFigure(`${nodes} nodes fetch ${nodes * perInstance} secrets at once`, bursts, limitMs);
+  return blockFigure(`${nodes} nodes fetch ${nodes * perInstance} secrets at once`, median(bursts.map(({ blockMs }) => blockMs)), limitMs);
 }
 
 async function startLater(api: RunningApi, authorities: Authorities): Promise<Figure> {

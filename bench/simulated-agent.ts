@@ -1,8 +1,8 @@
 // The real agent on a simulated machine, with its own connection to a real etcd.
 import { createAgent } from '#agent/agent.ts';
-import type { AgentConfig } from '#agent/config.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import type { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
+import { configOf } from '#agent/testing/testbed.ts';
 import type { MemoryFiles, Signer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -18,35 +18,6 @@ export interface Running {
   stop(): Promise<void>;
 }
 
-function configOf(nodeId: string, endpoints: string[]): AgentConfig {
-  return {
-    data_dir: `/data/${nodeId}`,
-    cluster: { cluster_id: clusterId, endpoints },
-    node: { node_id: nodeId },
-    docker: { enabled: true, network_pool: '10.210.0.0/16', network_prefix: 26, debug_image: 'busybox' },
-    process: { enabled: true, uid_range: { from: 66_000, to: 79_999 } },
-    policy: {},
-    agent_api: { enabled: false, listen: '127.0.0.1:0' },
-    logs: { keep_h: 0, keep_mb: 0 },
-    images: { remove: true, keep_h: 168, keep_at_least_h: 1, disk_percent: 80 },
-    mesh: {
-      enabled: true,
-      command: ['mesh'],
-      user: 'root',
-      isolation: 'node',
-      default_mode: 'auto',
-      health_listen: '127.0.0.1:0',
-      access_log: 'errors',
-      workers: 1,
-      packet_filter: true,
-      hosts_file: false,
-    },
-    caddy: { mode: 'off', command: ['caddy'], user: 'caddy', admin: '', listen: [':80'] },
-    health: { listen: '127.0.0.1:0' },
-    log: { level: 'error', format: 'json' },
-  };
-}
-
 /** Starts the agent of `node-{at}`. `real` replaces simulated parts. */
 export async function startAgent(
   at: number,
@@ -54,7 +25,9 @@ export async function startAgent(
   authority: SimulatedAuthority,
   { memory, signer }: { memory?: MemoryFiles; signer?: Partial<Signer> } = {},
 ): Promise<Running> {
-  const config = configOf(`node-${at}`, endpoints);
+  const config = configOf(`node-${at}`, { cluster: { cluster_id: clusterId, endpoints } });
+  config.mesh.user = 'root';
+  config.caddy.mode = 'off';
   const host = new SimulatedHost({ clock: systemClock, random: systemRandom });
   host.docker.images.add(image);
   const { caddy: _caddy, ...ports } = host.ports({ clusterId, nodeId: config.node.node_id, dataDir: config.data_dir });

@@ -378,7 +378,7 @@ test('an agent removes its own units without an assignment, but no units of othe
         image: 'example/app:1',
       };
       const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 1, readOnlyRoot: false };
-      await engine.start(await engine.create({ ...spec, args: [], env: {}, secretFiles: [], volumes: [], stopSignal: 'SIGTERM', sandbox }));
+      await engine.start(await engine.create({ ...spec, args: [], env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }));
     }
     assert.equal(bed.units().length, 3);
     bed.run();

@@ -10,27 +10,15 @@ const othersMayRead = 0o077;
 /** Linux passes no larger environment to a program. */
 const mostBytes = 2_097_152;
 
-/** Refuses a directory, a socket and the like. */
-export function checkRegular({ real, stats }: OpenPath, field: string): void {
-  if (!stats.isFile()) throw new PhotonError('process_failed', `${field} is not a regular file`, { where: real });
-}
-
 /** Refuses a file that is not regular, and a file with permissions for group or others. */
-function checkPrivate(found: OpenPath, field: string): void {
-  const { real, stats } = found;
-  checkRegular(found, field);
+function checkPrivate({ real, stats }: OpenPath): void {
+  if (!stats.isFile()) throw new PhotonError('process_failed', 'env_file is not a regular file', { where: real });
   if ((stats.mode & othersMayRead) === 0) return;
-  throw new PhotonError('process_failed', `${field} has mode 0${(stats.mode & 0o777).toString(8)}`, {
+  throw new PhotonError('process_failed', `env_file has mode 0${(stats.mode & 0o777).toString(8)}`, {
     where: real,
     expected: 'mode 0600, so that only its owner can read it',
     next: `chmod 600 ${real}`,
   });
-}
-
-/** For a secret file that the app opens itself. Throws as `withHostPath` and `checkPrivate` do. */
-export function checkSecretFile(path: string, ceiling: Ceiling): Promise<void> {
-  const field = 'secret_files';
-  return withHostPath({ kind: 'read', path, field }, ceiling, (found) => Promise.resolve(checkPrivate(found, field)));
 }
 
 /**
@@ -39,7 +27,7 @@ export function checkSecretFile(path: string, ceiling: Ceiling): Promise<void> {
  */
 export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Record<string, string>> {
   const bytes = await withHostPath({ kind: 'read', path, field: 'env_file' }, ceiling, (found) => {
-    checkPrivate(found, 'env_file');
+    checkPrivate(found);
     return buffer(createReadStream(found.held, { end: mostBytes })).catch((cause: NodeJS.ErrnoException) => {
       throw new PhotonError('process_failed', `env_file can't be read: ${cause.code}`, { where: path, cause });
     });

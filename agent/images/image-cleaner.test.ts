@@ -79,7 +79,7 @@ test('an image that a container of another cluster has used stays for ever', () 
     const { engines, life } = bed.host.ports({ clusterId: 'other', nodeId: 'node-1', dataDir: '/other' });
     const { docker } = engines;
     const labels = { cluster: 'other', node: 'node-1', service: 'web', instance: 'x', revision: 'r' };
-    const spec = { labels, image: old, env: {}, secretFiles: [], volumes: [], stopSignal: 'SIGTERM' };
+    const spec = { labels, image: old, env: {}, volumes: [], stopSignal: 'SIGTERM' };
     const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false };
     const id = await docker.create({ ...spec, sandbox });
     await bed.clock.advance(2 * searchMs);

@@ -86,7 +86,6 @@ test('a container with IPv6 listens there and on ::1, and the network does not r
     labels: { cluster: 'test', node: 'node-1', service: 'six', instance: 'six-0', revision: 'r1' },
     image: benchImage,
     env: {},
-    secretFiles: [],
     volumes: [],
     stopSignal: 'SIGTERM',
     network: network.name,

@@ -6,7 +6,6 @@ export function unitSpec(change: Partial<UnitSpec> = {}): UnitSpec {
     labels: { cluster: 'c', node: 'n', service: 'web', instance: 'web-0', revision: 'r' },
     image: 'app:1',
     env: {},
-    secretFiles: [],
     volumes: [],
     stopSignal: 'SIGTERM',
     sandbox: { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false },

@@ -41,7 +41,6 @@ function specOf(instance: string, change: Partial<UnitSpec>): UnitSpec {
   return {
     labels: { cluster: ids.clusterId, node: ids.nodeId, service: 'web', instance, revision: 'r' },
     env: {},
-    secretFiles: [],
     volumes: [],
     stopSignal: 'SIGKILL',
     sandbox: { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false },

@@ -47,7 +47,6 @@ export class Machines {
           image: 'example/app:1',
           args: [],
           env: {},
-          secretFiles: [],
           volumes: [],
           stopSignal: 'SIGTERM',
           sandbox: { capAdd: [], noNewPrivileges: true, pidsLimit: 512, readOnlyRoot: false },

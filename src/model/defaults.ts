@@ -183,7 +183,6 @@ export interface ResolvedRun extends t.Run {
   driver: t.DriverName;
   args: string[];
   env: Record<string, string>;
-  secret_files: NonNullable<t.Run['secret_files']>;
   volumes: Volume[];
   stop_timeout_s: number;
   sandbox: Sandbox;
@@ -227,12 +226,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
       ...(permissions !== 'rwm' && { permissions }),
     })),
     extra_hosts,
-    files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444', owner }) => ({
-      path,
-      content,
-      mode,
-      ...(owner && { owner }),
-    })),
+    files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
     gpus: [...new Set(gpus)].sort(),
     group_add: [...new Set(group_add)].sort(),
     init,
@@ -274,7 +268,6 @@ export function resolveRun(run: t.Run): ResolvedRun {
     args: run.args ?? [],
     env: run.env ?? {},
     ...(run.env_file !== undefined && { env_file: run.env_file }),
-    secret_files: (run.secret_files ?? []).map(({ source, target }) => ({ source, target })),
     ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: (run.volumes ?? []).map(({ content, external, file, local, must_exist, origin, per_slot, read_only, source, target }) => ({

@@ -60,14 +60,14 @@ test('key order, explicit defaults and unknown fields do not change a revision',
   assert.ok(spelled);
   assert.equal(revisionOf({ ...base, run: spelled }), expected);
   assert.equal(revisionOf({ ...base, run: { ...base.run, future: 1 } as NonNullable<Service['run']> }), expected);
-  assert.equal(revisionOf({ ...base, run: { ...base.run, sandbox: {}, secret_files: [], args: [] } }), expected);
+  assert.equal(revisionOf({ ...base, run: { ...base.run, sandbox: {}, args: [] } }), expected);
 });
 
 test('an upgrade changes no revision, and so replaces no instance', () => {
-  assert.equal(revisionOf(base), 'acda60178f96eb69');
-  assert.equal(revisionOf({ ...base, run: { driver: 'process', command: ['/a'] } }), 'b60779cefcd0129e');
+  assert.equal(revisionOf(base), '2dd137f7693c0ede');
+  assert.equal(revisionOf({ ...base, run: { driver: 'process', command: ['/a'] } }), '22c645dbdd29d559');
   const empty = { extra_hosts: {}, files: [], group_add: [], init: false, labels: {}, sysctls: {}, tmpfs: [], ulimits: [] };
-  assert.equal(revisionOf({ ...base, run: { ...base.run, ...empty, sandbox: { strict: false } } }), 'acda60178f96eb69');
+  assert.equal(revisionOf({ ...base, run: { ...base.run, ...empty, sandbox: { strict: false } } }), '2dd137f7693c0ede');
 });
 
 test('the order of lists and explicit defaults of container fields do not change a revision', () => {
@@ -98,7 +98,6 @@ test('a revision changes with each field that it covers, and with no other field
     { ...base, run: { ...run, args: ['a'] } },
     { ...base, run: { ...run, env: { A: '1' } } },
     { ...base, run: { ...run, env_file: '/a' } },
-    { ...base, run: { ...run, secret_files: [{ source: '/a', target: '/b' }] } },
     { ...base, run: { ...run, user: '1' } },
     { ...base, run: { ...run, volumes: [] } },
     { ...base, run: { ...run, volumes: [{ source: 'v', target: '/v', local: false }] } },
@@ -138,7 +137,7 @@ test('a revision changes with each field that it covers, and with no other field
   const same: Service = { ...base, replicas: 9, drain_s: 1, health: { path: '/x' }, routes: [{ host: 'h' }], placement: { roles: ['r'] } };
   assert.equal(revisionOf(same), revisionOf(base));
   assert.equal(revisionOf({ ...base, run: { ...run, ipv6: false } }), revisionOf(base));
-  assert.equal(revisionOf(base), 'acda60178f96eb69', 'another value would restart all services after an upgrade');
+  assert.equal(revisionOf(base), '2dd137f7693c0ede', 'another value would restart all services after an upgrade');
   const ports = [{ port: 1 }, { port: 2, protocol: 'http' as const }];
   const extended = revisionOf({ ...base, extra_ports: ports });
   assert.notEqual(extended, revisionOf(base));

@@ -25,7 +25,7 @@ export function sha256Hex(content: string | Uint8Array): string {
 
 /**
  * Revision of a managed service: 16 hex digits over run, ports, protocol, extra ports, resources, restart and a health check by command; undefined if
- * unmanaged. Explicit defaults, unknown fields, contents of env_file and secret_files, and order (except in `command` and `args`) do not
+ * unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command` and `args`) do not
  * change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
  */
 export function revisionOf(
@@ -51,7 +51,6 @@ export function canonicalRun(given: Run): Run {
   const run = resolveRun(given);
   return {
     ...run,
-    secret_files: byTarget(run.secret_files),
     volumes: byTarget(run.volumes),
     sandbox: { ...run.sandbox, cap_add: [...new Set(run.sandbox.cap_add)].sort() },
   };

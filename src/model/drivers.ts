@@ -23,7 +23,6 @@ export const plainOptions = [
 /** Fields of `run` that only some drivers support. */
 export const driverFields = [
   'image',
-  'secret_files',
   'volumes',
   'restart_policy',
   'sandbox',

@@ -473,23 +473,6 @@ export interface Run {
    */
   secrets?: SecretUse[];
   /**
-   * Node-local files mounted read-only. They need a grant. Only the paths are in the digest.
-   *
-   * @maxItems 32
-   *
-   * Items: One secret file.
-   */
-  secret_files?: {
-    /**
-     * Absolute path on the node. A container sees its owner and mode; for a process, the mode must be 0600.
-     */
-    source: string;
-    /**
-     * Absolute path inside the container.
-     */
-    target: string;
-  }[];
-  /**
    * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service. For a process, it needs a grant.
    */
   user?: string;
@@ -643,10 +626,6 @@ export interface Run {
      * Octal permissions, as text. Default: 0444.
      */
     mode?: string;
-    /**
-     * `uid:gid`. Without it, or if the agent is not root, the owner is the user of the agent.
-     */
-    owner?: string;
   }[];
   /**
    * Directories in memory, which are empty at each start. They count towards resources.memory_bytes.
@@ -1852,6 +1831,10 @@ export interface IngressTable {
      * host:port of the local mesh agent for this service.
      */
     upstream_addr: string;
+    /**
+     * Whether that port has the protocol grpc.
+     */
+    grpc?: boolean;
     /**
      * Create revision of the Service; the older service keeps a contested route.
      */

@@ -12,8 +12,8 @@ export function isNetworkFile(target: string): boolean {
 }
 
 /** The network files over which a container mounts its own. */
-export function networkFilesOf({ files = [], secret_files: local = [], secrets = [], volumes = [] }: Run): string[] {
-  const targets = [...[...local, ...volumes].map(({ target }) => target), ...files.map(({ path }) => path)];
+export function networkFilesOf({ files = [], secrets = [], volumes = [] }: Run): string[] {
+  const targets = [...volumes.map(({ target }) => target), ...files.map(({ path }) => path)];
   targets.push(...secrets.flatMap((use) => secretPathOf(use) ?? []));
   return targets.filter(isNetworkFile).map(normalizePath);
 }

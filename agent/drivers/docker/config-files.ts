@@ -2,10 +2,9 @@
 // Guarantees: the files of a container stay as long as the container, over restarts of the agent and of the machine, and nothing changes
 // them. Other users of the machine can't read them.
 import { randomUUID } from 'node:crypto';
-import { chown } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { ContainerOptions } from '#model/defaults.ts';
-import type { UnitSpec } from '#plan/shared/unit.ts';
+import type { FileMount } from '#plan/shared/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
 export class ConfigFiles {
@@ -18,16 +17,14 @@ export class ConfigFiles {
   }
 
   /** Writes the files into a new subdirectory, and calls `create` with them. */
-  async provide<T>(files: NonNullable<ContainerOptions['files']>, create: (mounts: UnitSpec['secretFiles']) => Promise<T>): Promise<T> {
+  async provide<T>(files: NonNullable<ContainerOptions['files']>, create: (mounts: FileMount[]) => Promise<T>): Promise<T> {
     const name = randomUUID();
     this.#fresh.add(name);
     try {
-      const mounts: UnitSpec['secretFiles'] = [];
-      for (const [at, { content, mode, owner, path }] of files.entries()) {
+      const mounts: FileMount[] = [];
+      for (const [at, { content, mode, path }] of files.entries()) {
         const source = join(this.#directory, name, String(at));
         await diskFiles.write(source, content, Number.parseInt(mode, 8));
-        const [uid, gid = 0] = owner?.split(':').map(Number) ?? [];
-        if (uid !== undefined && process.getuid?.() === 0) await chown(source, uid, gid);
         mounts.push({ source, target: path });
       }
       return await create(mounts);

@@ -6,7 +6,7 @@ import { shortened } from '#model/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities, volumeOfSlot } from '#model/defaults.ts';
 import { unmountedPaths, volumeAt } from '#model/slot-volumes.ts';
 import type { Publication, Run } from '#model/generated.ts';
-import type { UnitCheck } from '#plan/shared/unit.ts';
+import type { FileMount, UnitCheck } from '#plan/shared/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 import { isNetworkFile } from '#model/joins.ts';
 import { pinsDirectory } from './pins.ts';
@@ -66,10 +66,10 @@ function volumeMount(
 
 /** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
 export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
-  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secretFiles, secrets, volumePaths = [], volumes } = spec;
+  const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secrets, volumePaths = [], volumes } = spec;
   if (!names) return [];
   const mounted = [
-    ...[...volumes, ...secretFiles, ...(secrets?.mounts ?? [])].map(({ target }) => target),
+    ...[...volumes, ...(secrets?.mounts ?? [])].map(({ target }) => target),
     ...[...files, ...tmpfs].map(({ path }) => path),
   ];
   return unmountedPaths([...Object.keys(declared ?? {}), ...volumePaths], mounted).map((target) => ({
@@ -145,12 +145,12 @@ function envOf(env: Record<string, string>, { gpus = [], privileged }: Container
 }
 
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
-function tmpfsOf({ container = {}, sandbox, secretFiles, volumes }: UnitSpec): Record<string, string> {
+function tmpfsOf({ container = {}, sandbox, volumes }: UnitSpec): Record<string, string> {
   const own = (container.tmpfs ?? []).map(({ options = [], path, size_bytes: size }) => [
     path,
     [...options, ...(size === undefined ? [] : [`size=${size}`])].join(),
   ]);
-  const hasTmp = [...volumes, ...secretFiles].some(({ target }) => target === '/tmp');
+  const hasTmp = volumes.some(({ target }) => target === '/tmp') || container.files?.some(({ path }) => path === '/tmp');
   const standard = sandbox.readOnlyRoot && !hasTmp ? { '/tmp': `rw,nosuid,nodev,size=${tmpfsBytes},mode=1777` } : {};
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
 }
@@ -203,6 +203,8 @@ function shortInterval(interval: number, retries: number): HealthConfig {
 interface Circumstances {
   /** Number of the engine's CPUs. */
   cpus: number;
+  /** The content of `run.files`, on this machine. */
+  files?: readonly FileMount[];
   /** Log driver of the engine. */
   logs: string | undefined;
   /** Whether containers can read private files of this machine. */
@@ -219,7 +221,7 @@ interface Circumstances {
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
-  { cgroupDriver, cpus, healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp }: Circumstances,
+  { cgroupDriver, cpus, files = [], healthcheck, logs, protectsSubmounts = false, readsFiles, replacesSeccomp }: Circumstances,
 ): ContainerCreateOptions {
   const { address, container = {}, dns, network, sandbox } = spec;
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
@@ -267,7 +269,7 @@ export function containerBody(
       ...(spec.cgroup === undefined ? {} : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
         ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
-        ...[...spec.secretFiles, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
+        ...[...files, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
         ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
       ],
       ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),

@@ -44,7 +44,6 @@ async function specOf(nodeId: string, instance: string, image: string = demoImag
     labels: { cluster: clusterId, node: nodeId, service: 'web', instance, revision: 'r1' },
     image,
     env: { PORT: '8080' },
-    secretFiles: [],
     volumes: [],
     publish: { addr: '127.0.0.1', port: await freePort(), containerPort: 8080 },
     stopSignal: 'SIGTERM',
@@ -429,7 +428,11 @@ describe('docker', () => {
     const dir = await mkdtemp(join(tmpdir(), 'photoncloud-secret-'));
     const envFile = join(dir, 'env');
     await writeFile(envFile, '# comment\nVERSION=from-file\n\nQUOTED="a b"\n', { mode: 0o644 });
-    const spec = { ...(await specOf('node-1', 'secret-1')), envFile, secretFiles: [{ source: envFile, target: '/run/secret' }] };
+    const spec = {
+      ...(await specOf('node-1', 'secret-1')),
+      envFile,
+      volumes: [{ source: envFile, target: '/run/secret', readOnly: true }],
+    };
     try {
       await assert.rejects(engine.create(spec), (error: PhotonError) => {
         assert.equal(error.code, 'process_failed');

@@ -9,6 +9,7 @@ import { containerName } from '#model/unit-names.ts';
 import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } from '#plan/shared/engine-limits.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
+import type { FileMount } from '#plan/shared/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { dockerClient } from './client.ts';
 import { DataRoot } from './data-root.ts';
@@ -319,12 +320,10 @@ class DockerEngine implements ContainerEngine {
       throw new PhotonError('process_failed', "with SELinux or user namespaces, containers can't read run.files or the files of secrets", {
         next: 'Put run.files into the image and use secrets as variables, or run the service on another node',
       });
-    return this.#configFiles.provide(files, (mounts) =>
-      this.#create({ ...spec, secretFiles: [...spec.secretFiles, ...mounts] }, secretEnv),
-    );
+    return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
   }
 
-  async #create(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
+  async #create(spec: UnitSpec, secretEnv: Record<string, string>, files: FileMount[] = []): Promise<string> {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
@@ -337,6 +336,7 @@ class DockerEngine implements ContainerEngine {
     const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
       cgroupDriver,
       cpus,
+      files,
       healthcheck,
       logs,
       protectsSubmounts,

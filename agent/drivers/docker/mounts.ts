@@ -3,7 +3,6 @@
 // label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { checkRegular } from '#agent/drivers/env-file.ts';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/drivers/host-paths.ts';
 import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/digest.ts';
@@ -56,7 +55,7 @@ export class ContainerMounts {
 
   /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
   forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
-    const { container = {}, secretFiles } = spec;
+    const { container = {} } = spec;
     const volumes = spec.volumes.flatMap(withWholeVolume);
     const { devices = [] } = container;
     const sources = [
@@ -64,7 +63,6 @@ export class ContainerMounts {
         if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
         return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist };
       }),
-      ...secretFiles.map(({ source }): Source => ({ kind: 'read', path: source, field: 'secret_files' })),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
     return this.#hold(spec.labels.instance, sources, (given) => {
@@ -72,8 +70,7 @@ export class ContainerMounts {
       const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
       // Also an empty list: otherwise the container would have the label of its image.
       const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given } satisfies Mounted) };
-      const files = { volumes: replaced(volumes), secretFiles: replaced(secretFiles) };
-      return create({ ...spec, ...files, container: { ...container, devices: replaced(devices), labels } });
+      return create({ ...spec, volumes: replaced(volumes), container: { ...container, devices: replaced(devices), labels } });
     });
   }
 
@@ -127,7 +124,6 @@ export class ContainerMounts {
     }
     return withHostPath(source, ceiling, async (found) => {
       const isDevices = source.kind === 'device' && found.stats.isDirectory();
-      if (source.field === 'secret_files') checkRegular(found, source.field);
       if (source.kind === 'device' && !isDevices && !(await isRealDevice(found))) throw noDevice(source);
       if (found.isFixed && !isDevices) return normalizePath(source.path);
       if (!isDevices) await pin(pins, name, found, source);

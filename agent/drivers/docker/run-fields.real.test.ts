@@ -47,7 +47,6 @@ function create(engine: ContainerEngine, script: string, given: Run): Promise<st
     image,
     command: ['/busybox', 'sh', '-c', script],
     env: {},
-    secretFiles: [],
     volumes: [],
     ...(user !== undefined && { user }),
     stopSignal: 'SIGTERM',

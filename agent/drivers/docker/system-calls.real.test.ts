@@ -46,7 +46,6 @@ async function appOf(command: string[], sandbox: Partial<UnitSpec['sandbox']> = 
     image,
     command,
     env: {},
-    secretFiles: [],
     volumes: [],
     sandbox: { capAdd: [...dockerCapabilities], noNewPrivileges: false, readOnlyRoot: false, ...sandbox },
     container: { tty: true },

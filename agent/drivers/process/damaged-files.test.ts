@@ -32,7 +32,6 @@ const specOf = (instance: string, script: string, once = false): UnitSpec => ({
   labels: { cluster: 'pt', node: 'node-1', service: 'web', instance, revision: 'r1' },
   command: ['/bin/sh', '-c', script],
   env: {},
-  secretFiles: [],
   volumes: [],
   stopSignal: 'SIGTERM',
   once,

@@ -57,9 +57,7 @@ test('each service runs as a user of its own, and can read neither files of anot
     const labels = { cluster: 'demo', node: 'node-1', service, instance: service, revision: 'r' };
     const sandbox = { capAdd: [], noNewPrivileges: true, pidsLimit: 64, readOnlyRoot: false };
     const command = ['/bin/sh', '-c', script, service];
-    await engine.start(
-      await engine.create({ labels, command, user, env: {}, secretFiles: [], volumes: [], stopSignal: 'SIGTERM', sandbox }),
-    );
+    await engine.start(await engine.create({ labels, command, user, env: {}, volumes: [], stopSignal: 'SIGTERM', sandbox }));
     const unit = await waitFor('its end', async () =>
       (await engine.list()).find(({ labels: { instance }, state }) => instance === service && state === 'exited'),
     );

@@ -72,7 +72,6 @@ async function appSpec(nodeId: string, instance: string): Promise<UnitSpec> {
     command: [process.execPath],
     args: [demoAppPath],
     env: {},
-    secretFiles: [],
     volumes: [],
     publish: { addr: '127.0.0.1', port: await freePort(), containerPort: 8080 },
     stopSignal: 'SIGTERM',

@@ -20,7 +20,7 @@ import type {
 } from '#platform/ports.ts';
 import { normalizePath } from '#model/path.ts';
 import type { CheckFailure } from '#plan/shared/unit.ts';
-import { checkSecretFile, readSecretEnv } from '#agent/drivers/env-file.ts';
+import { readSecretEnv } from '#agent/drivers/env-file.ts';
 import { checkPortFree } from '#agent/drivers/free-port.ts';
 import { type Ceiling, checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
@@ -105,7 +105,6 @@ class ProcessEngine implements Engine {
         });
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
       const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
-      for (const file of spec.secretFiles) await checkSecretFile(file.source, this.#options.ceiling);
       const launched = await processSpec(spec);
       if (!spec.isConfined) for (const { source } of spec.volumes) await checkMounted({ field: 'volumes', path: source });
       const volumes = spec.isConfined ? spec.volumes : [];
@@ -235,7 +234,7 @@ function refuseUnsupported(spec: UnitSpec): void {
   for (const { target } of spec.secrets?.mounts ?? [])
     if (target !== secretsDirectory)
       refuse(`run.secrets at ${target}`, 'a process finds its secrets in one directory, so a target must be relative');
-  for (const { source, target } of [...spec.volumes, ...spec.secretFiles]) {
+  for (const { source, target } of spec.volumes) {
     if (source !== target)
       refuse(`${source} at ${target}`, 'a process uses the files of its node directly, so source and target must be the same path');
   }

@@ -27,7 +27,6 @@ function specOf(nodeId: string, instance: string, port = 20_000): UnitSpec {
     image: 'demo:1',
     command: ['/bin/app'],
     env: {},
-    secretFiles: [],
     volumes: [],
     publish: { addr: '127.0.0.1', port, containerPort: 8080 },
     stopSignal: 'SIGTERM',

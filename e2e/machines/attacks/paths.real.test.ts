@@ -72,7 +72,7 @@ test("a local user's links below /tmp lead no container to a secret of root", as
   await machine.must('cp -p /root/keys/env /tmp/root-only; ln /tmp/root-only /tmp/hard/env');
   await grant(
     scripted('soft', 'env', { env_file: '/tmp/soft/env' }),
-    scripted('hard', 'cat /secret', { secret_files: [{ source: '/tmp/hard/env', target: '/secret' }] }),
+    scripted('hard', 'cat /secret', { volumes: [{ source: '/tmp/hard/env', target: '/secret', read_only: true }] }),
   );
   await refusal('soft', link('/tmp/soft'));
   await refusal('hard', /has another name \(a hard link\)/);

@@ -241,7 +241,6 @@ function checkRun(run: Run, service: Service, refuse: Refuse): void {
     );
   }
   const mounts = [...(run.volumes ?? []).entries()].map(([at, { target }]) => ({ path: `$.run.volumes[${at}].target`, target }));
-  for (const [at, { target }] of (run.secret_files ?? []).entries()) mounts.push({ path: `$.run.secret_files[${at}].target`, target });
   for (const field of ['files', 'tmpfs'] as const)
     for (const [at, { path }] of (run[field] ?? []).entries()) mounts.push({ path: `$.run.${field}[${at}].path`, target: path });
   for (const [at, { source, target = source }] of (run.devices ?? []).entries()) mounts.push({ path: `$.run.devices[${at}]`, target });

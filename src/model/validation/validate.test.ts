@@ -203,13 +203,13 @@ describe('a service that breaks a rule across its fields is refused', () => {
       { run: { driver: 'process', command: ['/a'], volumes: [{ source, target: '/data' }] } },
       '$.run.volumes[0].source',
     ]),
-    ['a process with secret files', { run: { driver: 'process', command: ['/a'], secret_files: [] } }, '$.run.secret_files'],
+    ['a process with files', { run: { driver: 'process', command: ['/a'], files: [] } }, '$.run.files'],
     ['a named volume at /dev', { run: { image: 'x', volumes: [{ source: 'ab', target: '/a/../dev/' }] } }, '$.run.volumes[0].target'],
     ['a relative volume', { run: { image: 'x', volumes: [{ source: '../a', target: '/a' }] } }, '$.run.volumes[0].source'],
     [
       'one target twice',
-      { run: { image: 'x', volumes: [{ source: 'a', target: '/a' }], secret_files: [{ source: '/b', target: '/a' }] } },
-      '$.run.secret_files[0].target',
+      { run: { image: 'x', volumes: [{ source: 'a', target: '/a' }], files: [{ path: '/a', content: '' }] } },
+      '$.run.files[0].path',
     ],
     [
       'a process with a signal that would end its waiter',

@@ -15,13 +15,13 @@ type Class = 'harmless' | 'executes' | 'access';
 /** `executes`: it decides what runs with granted access, or on which machine. `access`: it can ask for host access, or for what a grant reserves. */
 const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
-    access: `run.driver run.user run.env_file run.secret_files.source run.volumes.source run.volumes.read_only run.volumes.external
+    access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol extra_ports.host_port mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.command run.args run.env run.secret_files.target run.volumes.target run.volumes.local run.host_port run.stop_signal
-      run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.files.owner run.restart_policy
+      run.command run.args run.env run.volumes.target run.volumes.local run.host_port run.stop_signal
+      run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares

@@ -21,17 +21,16 @@ export const harmlessFiles: readonly string[] = [
 
 /** The host access that a run spec needs, sorted; empty if it is confined. */
 export function hostAccessOf(run: Run): string[] {
-  const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, secret_files: secrets = [], user } = run;
+  const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, user } = run;
   const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, source }) => {
     if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
     if (!isReadOnly) return [`write:${normalizePath(source)}`];
     return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
   });
-  const files = [...secrets.map(({ source }) => source), ...(envFile === undefined ? [] : [envFile])];
   const registryPort = run.image === undefined ? undefined : loopbackPortOf(registryHostOf(run.image));
   const access = [
     ...volumes,
-    ...files.map((path) => `read:${normalizePath(path)}`),
+    ...(envFile === undefined ? [] : [`read:${normalizePath(envFile)}`]),
     ...devices.map(({ source }) => `device:${normalizePath(source)}`),
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),

@@ -21,7 +21,6 @@ const cases: [name: string, policy: NodePolicy, run: Run, refused?: string][] = 
   ['a volume of the cluster', nothing, writing('etc')],
   ['another volume', nothing, { image: 'app:1', volumes: [{ source: 'etc', target: '/e', external: true }] }, 'host_access: volume:etc'],
   ['a harmless file', nothing, mount('/etc/localtime')],
-  ['a secret', nothing, { secret_files: [{ source: '/etc/shadow', target: '/s' }] }, 'host_access: read:/etc/shadow'],
   ['an environment', nothing, { env_file: '/root/env' }, 'host_access: read:/root/env'],
   ['reading below a writable path', upTo('write:/srv/'), mount('/srv/web')],
   ['writing below a readable path', upTo('read:/srv'), writing('/srv/web'), 'host_access: write:/srv/web'],

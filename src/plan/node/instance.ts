@@ -396,7 +396,6 @@ function unitSpecOf(
     args: run.args,
     env: environmentOf(snapshot, assignment),
     ...(run.env_file !== undefined && { envFile: run.env_file }),
-    secretFiles: run.secret_files,
     ...(run.secrets && { secrets: unitSecretsOf(run, directoryOf(snapshot.secrets.root, name)) }),
     ...(run.user !== undefined && { user: run.user }),
     ...(isConfined(snapshot, assignment) && { isConfined: true, cgroup: confinedCgroupOf(table, service) }),

@@ -105,12 +105,17 @@ interface UnitVolume {
   sentFor?: { stack: string; slot: string };
 }
 
+/** A file or directory that the agent has written, and that a unit gets read-only. */
+export interface FileMount {
+  source: string;
+  target: string;
+}
+
 /** The secrets of a unit, as paths in the machine's memory. */
 export interface UnitSecrets {
   /** A file with a JSON object. */
   variables: string;
-  /** Read-only. */
-  mounts: { source: string; target: string }[];
+  mounts: FileMount[];
 }
 
 /** Everything that an engine needs to create a unit, with all defaults resolved. */
@@ -121,7 +126,6 @@ export interface UnitSpec {
   args?: string[];
   env: Record<string, string>;
   envFile?: string;
-  secretFiles: { source: string; target: string }[];
   secrets?: UnitSecrets;
   user?: string;
   /** Only with `usesMachineUsers`: the app sees only the machine's programs, and its volumes. */

@@ -127,11 +127,7 @@ test('services whose running containers were created while names were off are re
 
 test('a service can mount its own /etc/resolv.conf', () => {
   for (const target of ['/etc/resolv.conf', '//etc/./resolv.conf/'])
-    for (const run of [
-      { volumes: [{ source: '/a', target }] },
-      { secret_files: [{ source: '/a', target }] },
-      { files: [{ path: target, content: '' }] },
-    ])
+    for (const run of [{ volumes: [{ source: '/a', target }] }, { files: [{ path: target, content: '' }] }])
       assert.equal(specOf({ text: current }, run)?.resolvConf, undefined);
 });
 

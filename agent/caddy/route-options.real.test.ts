@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
@@ -296,6 +297,52 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       assert.partialDeepStrictEqual(seenIn(reply).headers, { 'x-text': value, 'remote-user': value });
       assert.deepEqual([reply.headers['x-text'], (await ask('/down', headers)).body], [value, value]);
     }
+  });
+
+  /** Serves a table as on port 443, but with HTTP/2 in plaintext instead of TLS. */
+  async function serveAsSecure(
+    options: Partial<TableRoute>[],
+    https: Pick<IngressTable, 'https'>,
+    secrets = new Map<string, string>(),
+  ): Promise<void> {
+    const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
+    const table = { revision: 1, listen: [], routes: options.map((one, at) => ({ id: `r${at}`, ...base, ...one })), ...https };
+    const { routes } = desiredServer(table, { listen: [':443'], files: { certificates: '/none', acmeRoots: '/none' }, secrets }, []);
+    const server = {
+      listen: [`127.0.1.${++generation}:${port}`],
+      automatic_https: { disable: true },
+      protocols: ['h1', 'h2', 'h2c'],
+      routes,
+    };
+    await answered(() => admin.put(caddyServerPath, server).then(() => true));
+  }
+
+  test('HTTP gets a 503 until the certificate of its own host is loaded, and then the redirect', async () => {
+    const internal = ['*.wiki.example', 'has.wiki.example', 'lacks.example'].map((host) => ({ host, tls: 'internal' as const }));
+    const hosts = [...internal, { host: 'acme.wiki.example', tls: 'acme' as const }];
+    const secrets = new Map([['_cluster/tls:has.wiki.example', JSON.stringify({ certificate: 'CERT', key: 'KEY', names: [] })]]);
+    const routes = [...hosts, { host: 'off.wiki.example' }].map(({ host }) => ({ host }));
+    await serveAsSecure(routes, { https: { hosts, peers: [] } }, secrets);
+    const expected = { 'a.wiki': 503, lacks: 503, 'has.wiki': 308, 'acme.wiki': 200, 'off.wiki': 200 };
+    for (const [name, status] of Object.entries(expected)) assert.equal((await ask('/', { host: `${name}.example` })).status, status, name);
+  });
+
+  test('a route to gRPC carries a stream in both directions, and its trailers', async (t) => {
+    const echo = createHttp2Server((incoming, response) => {
+      response.addTrailers({ 'grpc-status': '0' });
+      incoming.pipe(response.writeHead(200, { 'content-type': 'application/grpc' }));
+    });
+    echo.on('session', (session) => t.after(() => session.destroy()));
+    await once(echo.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => echo.close());
+    await serveAsSecure([{ grpc: true, upstream_addr: `127.0.0.1:${(echo.address() as AddressInfo).port}` }], {});
+    const client = connectHttp2(`http://${address().host}:${port}`).on('error', () => undefined);
+    t.after(() => client.destroy());
+    const call = client.request({ ':method': 'POST', ':authority': 'shop.example', 'content-type': 'application/grpc', te: 'trailers' });
+    call.write('ping');
+    assert.partialDeepStrictEqual(await once(call, 'response'), [{ ':status': 200 }]);
+    assert.equal(String(await once(call, 'data')), 'ping');
+    assert.partialDeepStrictEqual(await once(call.end(), 'trailers'), [{ 'grpc-status': '0' }]);
   });
 
   async function upgrade(headers: OutgoingHttpHeaders = {}): Promise<Socket> {

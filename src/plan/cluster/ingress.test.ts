@@ -110,3 +110,15 @@ test('a route with basic_auth keeps the stack of its secret while its service is
   cluster.settle();
   assert.partialDeepStrictEqual(routesOf(cluster), [{ basic_auth: 'users', stack: 'shop' }]);
 });
+
+test('a route is marked as gRPC by the protocol of its own port', () => {
+  const cluster = withIngress();
+  const routes = [{ host: 'a.example' }, { host: 'b.example', port: 81 }, { host: 'c.example', port: 82 }];
+  const extra = [{ port: 81, protocol: 'http' } as const, { port: 82, protocol: 'grpc' } as const];
+  cluster.put('service', serviceOf('api', { protocol: 'grpc', ports: { grpc: 80 }, extra_ports: extra, routes }));
+  cluster.settle();
+  assert.deepEqual(
+    routesOf(cluster).map(({ grpc }) => grpc),
+    [true, undefined, true],
+  );
+});

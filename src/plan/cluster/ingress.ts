@@ -4,7 +4,7 @@
 // A route and its local port are published in one transaction, and the port stays until no published table uses it. A
 // broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
 import { type CalledPort, calledName, parseCalledName } from '#model/address.ts';
-import { appAddrOf } from '#model/defaults.ts';
+import { appAddrOf, extraPortsOf } from '#model/defaults.ts';
 import { sha256Hex } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/generated.ts';
@@ -31,6 +31,7 @@ export interface Claim extends CalledPort {
   host: string;
   path: string;
   createdRevision: number;
+  isGrpc: boolean;
   options: RouteOptions;
   stack: string | undefined;
   /** The service of `forward_auth`, if the route may ask it. */
@@ -95,11 +96,13 @@ export function settleRoutes(
       if (!isHttpRoute(route)) continue;
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
+      const { protocol } = extraPortsOf(entry.record).find((one) => one.port === port) ?? entry.record;
       const claim = {
         host,
         path,
         ...called,
         createdRevision: entry.createRevision,
+        isGrpc: protocol === 'grpc',
         options: routeOptionsOf(route),
         stack: entry.record.stack,
       };
@@ -177,6 +180,7 @@ function publishedOfBroken(context: PlanContext): Claim[] {
         service,
         ...(port !== undefined && { port }),
         createdRevision: created_revision,
+        isGrpc: route.grpc === true,
         options: routeOptionsOf(route),
         stack: route.stack,
       });
@@ -336,13 +340,14 @@ function meshOnly(
 }
 
 function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
-  const { host, options, path, port, service, stack, createdRevision } = claim;
+  const { host, isGrpc, options, path, port, service, stack, createdRevision } = claim;
   return {
     id: `pc-${sha256Hex(`${clusterId} ${host} ${path}`).slice(0, 16)}`,
     host,
     path,
     service,
     ...(port !== undefined && { port }),
+    ...(isGrpc && { grpc: true }),
     upstream_addr: upstream,
     created_revision: createdRevision,
     ...options,

@@ -93,6 +93,14 @@ test('Caddy keeps a certificate that a restarted agent has not fetched again, un
   assert.doesNotMatch(JSON.stringify(writeOf({ ...restarted, caddy: { ...restarted.caddy, table } }) ?? assert.fail()), /KEY/);
 });
 
+test('a host gets a 503 instead of the redirect until the write that loads its certificate, unless Caddy is external', () => {
+  const answersOf = (change: Partial<CaddySnapshot>) =>
+    JSON.stringify(writeOf(serving({ listen: secure, table: withSecret, behindSinceMs: -60_000, ...change }))).match(/503|308|KEY/g);
+  assert.deepEqual(answersOf({}), ['503', '308']);
+  assert.deepEqual(answersOf({ secrets: cached() }), ['308', 'KEY']);
+  assert.doesNotMatch(JSON.stringify(desiredServer(withSecret, { listen: secure }, [])), /503/);
+});
+
 test('a certificate that also names a host with tls acme is loaded only if clients trust it', () => {
   for (const isTrusted of [true, false]) {
     const snapshot = serving({ listen: secure, table: withSecret, secrets: cached({ names: [wiki.host, 'shop.com'], isTrusted }) });

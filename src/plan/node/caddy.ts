@@ -13,7 +13,7 @@ import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from './snapshot.ts';
-import { type LoadedPem, planRouteSecrets } from './route-secrets.ts';
+import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
 
 /** Path of the server `photoncloud` in Caddy's configuration. */
 export const caddyServerPath = 'apps/http/servers/photoncloud';
@@ -53,8 +53,13 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
     handle: handlersOf(route),
     terminal: true,
   }));
-  const https = httpsServer(table, caddy, listen);
+  const https = httpsServer(table, caddy, listen, desiredPems(table, caddy));
   return { listen, ...https, ...proxySettings(table, caddy), routes: [...https.routes, ...routes, catchAll] };
+}
+
+function desiredPems(table: IngressTable, caddy: Serving): LoadedPem[] {
+  const loaded = caddy.running?.known ? at(caddy.running.value, 'apps/tls/certificates/load_pem') : undefined;
+  return loadedPems(table, caddy, (loaded ?? []) as LoadedPem[]);
 }
 
 function at(value: unknown, path: string): unknown {
@@ -78,7 +83,7 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 /** The next write that brings Caddy to the desired routes; undefined if it has them. */
 function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
-  const tls = desiredTls(table, caddy, server.listen, (at(running, 'apps/tls/certificates/load_pem') ?? []) as LoadedPem[]);
+  const tls = desiredTls(table, caddy, server.listen, desiredPems(table, caddy));
   const differs = (path: string, value: unknown): boolean => canonicalJson(at(running, path)) !== canonicalJson(value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
     const acmeRoots = table.https?.acme?.roots_pem;

@@ -4,13 +4,13 @@
 import { sha256Hex } from '#model/digest.ts';
 import type { IngressTable } from '#model/generated.ts';
 import { installPorts } from '#model/installation.ts';
-import { proxiedHttps } from './route-handlers.ts';
+import { answer, proxiedHttps } from './route-handlers.ts';
 import { hostPort } from './service-addresses.ts';
 import type { CaddyServer, CaddySnapshot } from './snapshot.ts';
 import { secretKey } from '#model/secrets.ts';
-import { certificateId, loadedHosts, type LoadedPem, loadedPems } from './route-secrets.ts';
+import { certificateId, loadedHosts, type LoadedPem } from './route-secrets.ts';
 
-type Serving = Pick<CaddySnapshot, 'files' | 'secrets'>;
+type Serving = Pick<CaddySnapshot, 'files'>;
 
 /** Of Caddy's listen addresses, the one for HTTPS. */
 export function secureAddress(listen: readonly string[]): string | undefined {
@@ -54,20 +54,33 @@ function challengeRoutes(table: IngressTable): object[] {
 
 const toHttps = { handler: 'static_response', status_code: 308, headers: { Location: ['https://{http.request.host}{http.request.uri}'] } };
 
+/** Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further exceptions. */
+function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {
+  const exact = new Set(host.some(isWildcard) ? routes.map((route) => route.host).filter((one) => !isWildcard(one)) : []);
+  const others = [...exact.difference(new Set(host))];
+  const except = [...(others.length > 0 ? [{ host: others }] : []), ...not];
+  return { host, ...(except.length > 0 && { not: except }) };
+}
+
+/** A host with `tls: internal` or `secret` is never served in plaintext, and without its certificate a redirect would lead nowhere. */
+function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly LoadedPem[]): object[] {
+  const tags = new Set(pems.flatMap((pem) => pem.tags));
+  // An external Caddy may have certificates of its own.
+  const host = files ? loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host])) : [];
+  return host.length === 0 ? [] : [{ match: [hostMatcher(table, host)], handle: [answer(503, 'this host has no certificate yet')] }];
+}
+
 /** Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first certificate. */
-function redirectRoutes(table: IngressTable, { files }: Serving): object[] {
+function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
   const host = (table.https?.hosts ?? []).map((one) => one.host);
   if (host.length === 0) return [];
-  const [ordered, secured] = [orderedHosts(table), new Set(host)];
+  const [{ files }, ordered] = [caddy, orderedHosts(table)];
   const stored = files && { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
   const isReady = stored && ordered.length > 0 && { match: [{ not: [{ host: ordered }] }, stored] };
-  // A wildcard matches hosts with routes of their own too.
-  const exact = host.some(isWildcard) ? [...new Set(table.routes.map((route) => route.host))].filter((one) => !isWildcard(one)) : [];
-  const plain = exact.filter((one) => !secured.has(one));
   // A load balancer that ends TLS would get the same redirect forever.
-  const not = [...(plain.length > 0 ? [{ host: plain }] : []), ...(table.proxies ? proxiedHttps(table) : [])];
-  const match = { protocol: 'http', host, ...(not.length > 0 && { not }) };
-  return [{ match: [match], handle: [{ handler: 'subroute', routes: [{ ...isReady, handle: [toHttps] }] }] }];
+  const match = { protocol: 'http', ...hostMatcher(table, host, proxiedHttps(table)) };
+  const routes = [...pendingRoutes(table, caddy, pems), { ...isReady, handle: [toHttps] }];
+  return [{ match: [match], handle: [{ handler: 'subroute', routes }] }];
 }
 
 /** Each host gets its own certificate, also if another one names it. Without any policy, port 443 would speak plain HTTP. */
@@ -83,7 +96,12 @@ function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
 }
 
 /** The fields of the server that depend on HTTPS. Its `routes` come before those of services. */
-export function httpsServer(table: IngressTable, caddy: Serving, listen: readonly string[]): Omit<CaddyServer, 'listen'> {
+export function httpsServer(
+  table: IngressTable,
+  caddy: Serving,
+  listen: readonly string[],
+  pems: readonly LoadedPem[],
+): Omit<CaddyServer, 'listen'> {
   if (!secureAddress(listen)) return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
   const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(orderedHosts(table)));
   return {
@@ -91,17 +109,12 @@ export function httpsServer(table: IngressTable, caddy: Serving, listen: readonl
     // HTTP/3 would take a UDP port that no firewall rule of `install` opens.
     protocols: ['h1', 'h2'],
     tls_connection_policies: connectionPolicies(table, caddy),
-    routes: [...challengeRoutes(table), ...redirectRoutes(table, caddy)],
+    routes: [...challengeRoutes(table), ...redirectRoutes(table, caddy, pems)],
   };
 }
 
-/** The app `tls` of a managed Caddy; undefined if it needs none. `running`: the certificates that Caddy has loaded. */
-export function desiredTls(
-  table: IngressTable,
-  caddy: Serving,
-  listen: readonly string[],
-  running: readonly LoadedPem[],
-): object | undefined {
+/** The app `tls` of a managed Caddy; undefined if it needs none. */
+export function desiredTls(table: IngressTable, caddy: Serving, listen: readonly string[], pems: readonly LoadedPem[]): object | undefined {
   const { files } = caddy;
   if (!files || !secureAddress(listen) || !table.https) return undefined;
   const { directory: ca, email, roots_pem: roots } = table.https?.acme ?? {};
@@ -114,7 +127,7 @@ export function desiredTls(
     // Only HTTP challenges can be passed on.
     challenges: { 'tls-alpn': { disabled: true } },
   };
-  const [subjects, pems] = [orderedHosts(table), loadedPems(table, caddy, running)];
+  const subjects = orderedHosts(table);
   // Otherwise Caddy connects to an address in a deployer's certificate.
   const offline = { disable_ocsp_stapling: true };
   return {

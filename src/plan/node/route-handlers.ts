@@ -25,7 +25,11 @@ const asNetwork = (range: string): string => (range.includes('/') ? range : `${r
 /** The text for a field in which Caddy expands placeholders. Caddy 2.6 removes escapes only from a text with `{`: the first is empty. */
 const literal = (text: string): string => (/[{}]/.test(text) ? `{http.vars.none}${text.replace(/[{}]/g, '\\$&')}` : text);
 
-const answer = (status: number, sentence: string): object => ({ handler: 'static_response', status_code: status, body: `${sentence}\n` });
+export const answer = (status: number, sentence: string): object => ({
+  handler: 'static_response',
+  status_code: status,
+  body: `${sentence}\n`,
+});
 
 /** Runs the handlers if one of the matcher sets matches. */
 const when = (match: object[], ...handle: object[]): object => ({ handler: 'subroute', routes: [{ match, handle }] });
@@ -196,6 +200,7 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   const headers = { ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }), ...named, [stickyHeader]: sticky ? 'cookie' : '' };
   return {
     ...proxyTo(route.upstream_addr, door),
+    ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),
     headers: { request: headerOperations(headers) },
     // Each change of any route replaces this handler, which closes its websockets after this time.
     ...(door.has('stream_close_delay') && { stream_close_delay: '3650d' }),

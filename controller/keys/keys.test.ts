@@ -86,7 +86,8 @@ async function bed(t: TestContext) {
   await addMasterKey(store, clusterId, dirs[0]);
   await putAs(context, keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   await start(...dirs);
-  const findings = async (): Promise<string> => (await clusterStatus(context)).findings.map(({ reason }) => reason).join();
+  const findings = async (): Promise<string> =>
+    (await clusterStatus(context)).findings.flatMap(({ reason }) => (reason === 'no_leader' ? [] : reason)).join();
   await waitFor('both to have the key', async () => (await findings()) === '');
   return {
     all,

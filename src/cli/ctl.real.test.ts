@@ -284,6 +284,7 @@ describe('records', () => {
     assert.match(shown, /node\/typo: unknown_field: \$\.role; did you mean roles\?/);
     const { findings } = (await ctl.json(['status'])) as { findings: { subject: string; reason: string }[] };
     assert.deepEqual(findings.map(({ subject, reason }) => `${subject} ${reason}`).sort(), [
+      'cluster no_leader',
       'node/typo unknown_field',
       `photoncloud/clusters/${ctl.cluster}/service/web unknown_key`,
       'service/bad invalid_record',
@@ -333,7 +334,9 @@ describe('records', () => {
     const { kind: _kind, mod_revision: _revision, ...meta } = (await ctl.json(['get', 'cluster'])) as Record<string, string>;
     const { uid, ...rest } = meta;
     const reasons = async (): Promise<string[]> =>
-      ((await ctl.json(['status'])) as { findings: { reason: string }[] }).findings.map(({ reason }) => reason);
+      ((await ctl.json(['status'])) as { findings: { reason: string }[] }).findings.flatMap(({ reason }) =>
+        reason === 'no_leader' ? [] : reason,
+      );
     assert.deepEqual(await reasons(), []);
     await etcd.etcdctl('put', key, JSON.stringify(rest));
     assert.match(

@@ -40,6 +40,7 @@ import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
 import { addJobCommands } from './commands/job.ts';
 import { addComposeCommands } from './commands/compose.ts';
+import { addProblemsCommand } from './commands/problems.ts';
 import { addPutCommand } from './commands/put.ts';
 import { addLogsCommand } from './commands/logs/index.ts';
 import { addPortForwardCommand } from './commands/port-forward/index.ts';
@@ -256,6 +257,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addInitCommand(program, action, host.env);
   addUpgradeCommand(program, action, host.env);
   addStatusCommand(program, action);
+  addProblemsCommand(program, action);
   addWhyCommand(program, action);
   addEventsCommand(program, action);
   addPolicyCommands(program, action, host.env);

@@ -22,6 +22,8 @@ export interface OpContext {
   random: Random;
   /** The operator's name in records: the user of the client certificate, or the one with a password, else `user@host`. */
   operator: string;
+  /** Set if the person reads only these stacks: a record that `store` does not list may still exist. */
+  stacks?: readonly string[];
   /** Writes a change together with its audit record: see `commitAudited`. */
   audit: AuditChain;
   /** Ends waits and streams. What was written stays. */

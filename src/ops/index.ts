@@ -26,7 +26,7 @@ export { watchRecords } from './records/watch.ts';
 
 // Explaining
 export { diagnoseCluster } from './doctor/diagnose.ts';
-export { clusterStatus } from './status.ts';
+export { clusterStatus, listProblems } from './status.ts';
 export { explainSubject } from './why.ts';
 
 // Rollouts

@@ -1,6 +1,7 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateOf } from '#model/defaults.ts';
+import { massLossRefusal } from '#plan/problems/refusals.ts';
 import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -83,10 +84,12 @@ export function pausedError(name: string): PhotonError {
 
 /**
  * Replaces every instance with a new one of the same spec, in a rollout. Only an operator's restart lets a granted service follow its tag.
- * Throws `GrantNeeded`, and `conflict` if the rollout is paused.
+ * Throws `GrantNeeded`, and `conflict` if the rollout is paused or during a mass loss.
  */
 export async function restartService(context: OpContext, { service: name }: OfService): Promise<Changed> {
   await checkMayStart(context, name);
+  const refusal = massLossRefusal(`restart service/${name}`, [(await statusOf(context, name)) ?? {}]);
+  if (refusal) throw refusal;
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
   return changeService(

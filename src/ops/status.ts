@@ -1,17 +1,30 @@
-// Reads an overview of the cluster.
+// Reads an overview of the cluster, and its problems.
 import { parseEntry } from '#model/entry.ts';
 import type { ClusterMeta, WaitingMachine } from '#model/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/keys.ts';
 import { isKnown } from '#plan/doctor/finding.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/problems/problem.ts';
+import { findProblems } from '#plan/problems/problems.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/why/status.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
 import { lastReadable } from './records/history.ts';
-import { entryOf, listKind } from './records/read.ts';
+import { checkExists, entryOf, listKind } from './records/read.ts';
 
 /** Nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`. */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
-  const { store, clusterId } = context;
+  return summarizeCluster(await readFacts(context));
+}
+
+/** What is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist. */
+export async function listProblems(context: OpContext): Promise<ClusterProblem[]> {
+  const facts = await readFacts(context);
+  if (facts.all.length === 0) await checkExists(context);
+  return findProblems(facts);
+}
+
+async function readFacts(context: OpContext): Promise<ProblemFacts & { revision: number }> {
+  const { store, clusterId, stacks } = context;
   const [{ kvs, revision }, access] = await Promise.all([
     store.list(clusterPrefix(clusterId)),
     inspectStore(context, (one) => one.state()),
@@ -22,7 +35,8 @@ export async function clusterStatus(context: OpContext): Promise<ClusterStatus> 
   const machines = (await listKind(context, 'waiting-machine')).flatMap(
     (one) => (entryOf(one)?.record as WaitingMachine | undefined) ?? [],
   );
-  return summarizeCluster({
+  return {
+    stacks,
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
     revision,
     nowMs: context.clock.now(),
@@ -31,5 +45,5 @@ export async function clusterStatus(context: OpContext): Promise<ClusterStatus> 
     waiting: machines.filter(({ decision }) => decision === undefined).length,
     previousMeta: previous?.entry.record as ClusterMeta | undefined,
     access: isKnown(access) ? access.value : undefined,
-  });
+  };
 }

@@ -14,6 +14,7 @@ import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 import { renderRecords } from '#cli/output/view.ts';
+import { problemText } from './problems.ts';
 
 /** Adds `status`. */
 export function addStatusCommand(program: Command, action: Action): void {
@@ -64,6 +65,5 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   out(`version    ${versionsText(status)}\n`);
   out(`revision   ${revision}\n${tables.join('')}`);
   if (findings.length > 0) out('\nNeeds attention:\n');
-  for (const { subject, reason, message, advice } of findings)
-    out(`  ${visible(subject)}: ${paint(reason, 'warn', colour)}: ${visible(message)}\n    do: ${visible(advice)}\n`);
+  for (const problem of findings) out(problemText(problem, colour));
 }

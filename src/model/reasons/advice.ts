@@ -83,6 +83,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   no_node_record: 'check node_id; if the record was deleted by mistake, apply it again: photoncloud-ctl apply -f FILE',
   invalid_node_record: ({ node }) => `correct the record: photoncloud-ctl edit node ${node}`,
   no_leader: 'start photoncloud-controller; if one runs, its log and /readyz show why it does not lead',
+  controller_missing: 'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
   store_full:
     'run `photoncloud-ctl store compact`, then `photoncloud-ctl store defrag`; if the store is soon full again, free disk space or raise its quota',
   not_seen: 'wait a few seconds; if it stays, read the log and /readyz of the leading controller',
@@ -224,6 +225,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   https_failed:
     'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',
   https_unusable: 'fix that; the node retries by itself, and keeps a previous certificate until then',
+  https_expires: 'get a new certificate, and store it in the secret of the route: photoncloud-ctl secret set NAME',
   https_expired: (about) => `renew it: ${nodeLogs(about)} shows why the node has no newer one`,
   host_elsewhere: 'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
   sidecar_down: (about) => `read the sidecar's log: ${nodeLogs(about)}`,
@@ -347,8 +349,13 @@ export const advisedCodes: readonly string[] = Object.keys(advice);
 export function adviceOn(code: string, about: Partial<About> = {}, details: Readonly<Record<string, unknown>> = {}): string {
   if (typeof details['advice'] === 'string') return details['advice'].replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase());
   const found = Object.hasOwn(advice, code) ? (advice[code as Advised] as Advice<ConditionType>) : undefined;
-  if (typeof found === 'function') return found({ ...unnamed, ...about }, details);
-  return found ?? general;
+  if (typeof found !== 'function') return found ?? general;
+  try {
+    return found({ ...unnamed, ...about }, details);
+  } catch {
+    // A node can report a code with the details of another one.
+    return general;
+  }
 }
 
 /** The same as a sentence, for the next step of an error. */

@@ -11,6 +11,8 @@ import { type Changed, changeRecord } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
 import { drainProgress } from './drain-progress.ts';
 import { idOf } from '#ops/records/kinds.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { massLossRefusal } from '#plan/problems/refusals.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 
 type Intent = NonNullable<Node['intent']>;
@@ -56,11 +58,14 @@ export interface DrainStarted extends Changed {
   warnings?: string[];
 }
 
-/** Makes the controller move the instances of a node elsewhere. `waitDrained` waits for the end. */
-export async function drainNode(context: OpContext, input: { node: string }): Promise<DrainStarted> {
+/** Makes the controller move the instances of a node elsewhere. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless forced. */
+export async function drainNode(context: OpContext, input: { node: string; force?: boolean }): Promise<DrainStarted> {
   const node = idOf('node', input.node);
+  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  const refusal = massLossRefusal(`drain node/${node}`, nodes, `; or run photoncloud-ctl node drain ${node} --force`);
   let warnings: string[] = [];
   const changed = await changeRecord(context, 'node', [node], (record) => {
+    if (refusal && !input.force && intentOf(record) !== draining) throw refusal;
     warnings = record.roles?.includes('ingress')
       ? [`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}`]
       : [];

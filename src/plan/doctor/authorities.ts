@@ -1,4 +1,5 @@
 // Checks the CA: whether the signing CA is in this machine's CA directory, and when each CA expires.
+import type { CertificateAuthorities } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { isIssuing, signingCa } from '#plan/security/ca-record.ts';
 import { leafLifetimeMs } from '#plan/security/certificate-lifetime.ts';
@@ -32,15 +33,18 @@ const rotateBeforeMs = 2 * leafLifetimeMs;
 
 /** Fails for an expired CA that is not retired, and warns if one expires soon. */
 export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
-  const troubles = troublesOf(authorities, (record) =>
-    (record?.authorities ?? [])
-      .filter(({ state }) => state !== 'retired')
-      .map((authority): Trouble | undefined => {
-        const what = `the ${isIssuing(authority) ? 'issuing CA' : 'root'} ${authority.ca_id}`;
-        const leftMs = (parseTimestamp(authority.not_after) ?? 0) - nowMs;
-        if (leftMs <= 0) return fail(reasonOf('ca_expired', { what }));
-        return leftMs < rotateBeforeMs ? warn(reasonOf('ca_expires', { what, after: span(leftMs) })) : undefined;
-      }),
-  );
-  return checkFindings('ca_expiry', troubles, troubles.length, `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`);
+  const inUse = isKnown(authorities) ? unretired(authorities.value).length : 1;
+  const troubles = troublesOf(authorities, (record) => expiryTroubles(record, nowMs));
+  return checkFindings('ca_expiry', troubles, inUse, `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`);
+}
+
+const unretired = (record: CertificateAuthorities | undefined) => (record?.authorities ?? []).filter(({ state }) => state !== 'retired');
+
+export function expiryTroubles(record: CertificateAuthorities | undefined, nowMs: number): Trouble[] {
+  return unretired(record).flatMap((authority) => {
+    const what = `the ${isIssuing(authority) ? 'issuing CA' : 'root'} ${authority.ca_id}`;
+    const leftMs = (parseTimestamp(authority.not_after) ?? 0) - nowMs;
+    if (leftMs <= 0) return fail(reasonOf('ca_expired', { what }));
+    return leftMs < rotateBeforeMs ? warn(reasonOf('ca_expires', { what, after: span(leftMs) })) : [];
+  });
 }

@@ -41,6 +41,14 @@ export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: Age
   ];
 }
 
+type HolderRecords = Pick<StoreFacts, 'alive' | 'assigned' | 'issued' | 'nodeCertificates'>;
+
+/** The certificates that have expired or were not renewed in time, by the records alone. */
+export function renewalTroubles(records: HolderRecords, nowMs: number): Trouble[] {
+  const held = heldElsewhere(records, undefined);
+  return isKnown(held) ? timeTroubles(held.value, nowMs) : [];
+}
+
 function holdersOf(held: readonly Held[]): { holders: string[] } {
   return { holders: held.map(({ who }) => who) };
 }
@@ -87,7 +95,7 @@ function heldHere(agent: AgentFacts): Held[] {
 }
 
 /** Certificates of live nodes, as other nodes renew nothing. */
-function heldElsewhere({ alive, assigned, issued, nodeCertificates }: StoreFacts, here: string | undefined): Known<Held[]> {
+function heldElsewhere({ alive, assigned, issued, nodeCertificates }: HolderRecords, here: string | undefined): Known<Held[]> {
   if (!isKnown(alive)) return alive;
   if (!isKnown(assigned)) return assigned;
   if (!isKnown(issued)) return issued;

@@ -13,7 +13,8 @@ export interface Finding {
   advice?: string;
 }
 
-export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string };
+/** `cause`: absent if the catalogue has no reason for it. */
+export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string; cause?: Reason };
 
 /** A fact, or why it is unknown. */
 export type Known<T> = { value: T } | Unknown;
@@ -32,7 +33,7 @@ export function isKnown<T>(fact: Known<T>): fact is { value: T } {
 
 /** A problem with its sentence and advice. `reason` comes from `reasonOf` of the catalogue. */
 export function warn(reason: Reason, about?: Partial<About>): Trouble {
-  return { result: 'warn', message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }) };
+  return { result: 'warn', message: sentenceOf(reason), advice: adviceOn(reason.code, about, { ...reason.details }), cause: reason };
 }
 
 /** A problem that makes `doctor` fail, with the sentence and advice of its reason. */

@@ -6,8 +6,8 @@ import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import { backupProblems } from '#plan/recovery/backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
-import type { StoreAccessFacts, StoreFacts, StoreSpace } from './facts.ts';
-import { checkFindings, fail, type Finding, isKnown, notChecked, troublesOf, warn } from './finding.ts';
+import type { StoreAccessFacts, StoreFacts } from './facts.ts';
+import { checkFindings, fail, type Finding, isKnown, notChecked, type Trouble, troublesOf, warn } from './finding.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
@@ -48,25 +48,29 @@ function checkUse({ access, nodes, people, isOwn, isNode }: StoreFacts): Finding
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
   return [
-    ...checkSpace(name, access.value, nodes),
+    ...checkSpace(access.value, nodes),
     ...checkAccess(name, access.value, isOwn),
     ...(access.value.isOn && !isNode ? checkPeople(people) : []),
   ];
 }
 
 /** A client that may not read the nodes learns that from other checks. */
-function checkSpace(name: string, { isFull, isAlmostFull, crowded = [] }: StoreSpace, nodes: StoreFacts['nodes']): Finding[] {
+function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
   const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
     const [node, condition] = [record.node_id, suspensionOf(record)];
     return condition && { result: 'fail' as const, message: `node ${node}: ${condition.message}`, advice: adviceOn('suspended', { node }) };
   });
-  const troubles = [
+  return checkFindings('store_space', [...suspensions, ...spaceTroubles(access)], 1, `${nameOfStore(access)} accepts writes`);
+}
+
+export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
+  const { isFull, isAlmostFull, crowded = [] } = access;
+  const name = nameOfStore(access);
+  return [
     isFull ? fail(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` })) : undefined,
     isAlmostFull ? fail(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` })) : undefined,
-    ...suspensions,
     ...crowded.map(({ nodeId: node, part, bytes, limit }) => warn(reasonOf('share_crowded', { node, part, bytes, limit }), { node })),
-  ];
-  return checkFindings('store_space', troubles, 1, `${name} accepts writes`);
+  ].filter((one) => one !== undefined);
 }
 
 /** Only an administrator may list all people. */

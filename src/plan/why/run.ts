@@ -1,6 +1,6 @@
 // Explains a run of a job.
 import type { JobRun } from '#model/generated.ts';
-import { explain } from '#model/reasons.ts';
+import { explain, type Explained } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { followInstance } from './follow.ts';
 import { blockInstance } from './instance.ts';
@@ -66,20 +66,23 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
 }
 
 /** Adds a failed run: where to read its output or, if it never started, what would prevent the next run from starting too. */
-export function blockRun(
-  why: Why,
-  { ended_at: since, message: problem, run_id: id, service, started_at: begun, state, tasks = [] }: JobRun,
-): void {
+export function blockRun(why: Why, run: JobRun): void {
+  const { ended_at: since, run_id: id, service, state } = run;
   if (state !== 'failed') return;
-  const never = begun === undefined && tasks.every(({ attempts }) => attempts === 0);
+  const never = run.started_at === undefined && startedTasks(run) === 0;
   const job = why.tables.services.get(service)?.record;
   const isHeld = never && job !== undefined && blockStart(why, `run ${id}`, job);
-  const started = never ? 0 : tasks.filter(({ attempts }) => attempts > 0).length;
-  why.block(`run ${id}`, explain('run_failed', { started, problem }), {
+  why.block(`run ${id}`, runFailure(run), {
     since,
     advice: never ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` : undefined,
     about: { run: `${service}/${id}`, service },
   });
+}
+
+const startedTasks = ({ tasks = [] }: JobRun): number => tasks.filter(({ attempts }) => attempts > 0).length;
+
+export function runFailure(run: JobRun): Explained {
+  return explain('run_failed', { started: startedTasks(run), problem: run.message });
 }
 
 /** When a run starts, and its deadline. */

@@ -55,7 +55,8 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
   );
   command('drain', 'move the instances of a node elsewhere; replacements start first')
     .addOption(waitFlag())
-    .action(action((context, node, { wait }) => drain(context, node, wait)));
+    .option('--force', 'even if many nodes are lost', false)
+    .action(action((context, node, { force, wait }) => drain(context, { node, force }, wait)));
   command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .action(action((context, node, { wait }) => leave(context, node, wait)));
@@ -82,8 +83,8 @@ async function label(context: Context, node: string, words: readonly string[]): 
 
 const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
-async function drain(context: Context, node: string, timeoutMs: number | undefined): Promise<number> {
-  const started = await drainNode(context, { node });
+async function drain(context: Context, { node, force }: { node: string; force: boolean }, timeoutMs: number | undefined): Promise<number> {
+  const started = await drainNode(context, { node, force });
   printResult(context, started, () => context.terminal.out(drainText(started)));
   printWarnings(context, started);
   return timeoutMs === undefined ? exitCodes.done : showWait(context, waitDrained(context, { node, timeoutMs }), timeoutMs);

@@ -56,7 +56,9 @@ export const tour: Tour = async (ops, context) => {
 
   await putAs(context, keyOf('demo', 'service', 'web'), web);
   assert.equal((await ops.explainSubject(context, { subject: 'web' })).blocked[0]?.reason, 'no_leader');
-  assert.equal((await ops.clusterStatus(context)).findings[0]?.reason, 'invalid_record');
+  const problems = await ops.listProblems(context);
+  assert.deepEqual(problems.map(({ reason }) => reason).slice(0, 2), ['no_leader', 'invalid_record']);
+  assert.deepEqual((await ops.clusterStatus(context)).findings, problems);
   const access = (await ops.diagnoseCluster(context, { topics: ['store'] })).find(({ check }) => check === 'store_access');
   assert.match(access?.message ?? '', /^not checked/);
   await assert.rejects(ops.diagnoseCluster(context, { topics: ['constructor' as 'store'] }), { code: 'invalid_argument' });

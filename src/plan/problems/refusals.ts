@@ -1,0 +1,18 @@
+// Decides whether a problem makes an operation harmful. Pure.
+import { PhotonError } from '#model/errors.ts';
+import type { Condition } from '#model/generated.ts';
+
+/**
+ * During a mass loss the controller replaces no lost instance, so the remaining ones must keep running. `records`: nodes or statuses of
+ * services. `otherwise`: how to do it anyway.
+ */
+export function massLossRefusal(
+  what: string,
+  records: readonly { conditions?: readonly Condition[] }[],
+  otherwise = '',
+): PhotonError | undefined {
+  const loss = records.flatMap(({ conditions = [] }) => conditions).find(({ type }) => type === 'mass_loss');
+  if (!loss) return undefined;
+  const next = `First repair or delete the lost nodes, which photoncloud-ctl problems lists${otherwise}`;
+  return new PhotonError('conflict', `could not ${what}, because that stops instances that still work: ${loss.message}`, { next });
+}

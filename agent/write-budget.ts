@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/errors.ts';
 import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
 import type { Clock, Operation, Store } from '#platform/ports.ts';
-import { withTransact } from '#store/with-transact.ts';
+import { withTransact } from '#store/overriding.ts';
 
 /** Of each part: what may be written at once, and in each window. A restarted agent begins again, so both leave room. */
 const fraction = { atOnce: 1 / 3, perWindow: 1 / 2 };

@@ -54,7 +54,7 @@ export class AgentRelay {
     if (!asked) return refuse(response, 404, 'not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
     const gone = new AbortController();
     response.once('close', () => gone.abort());
-    const [server, own] = await Promise.all([findAgent(store, clusterId, asked.nodeId, clock.now()), this.#identity(client)]);
+    const [server, own] = await Promise.all([findAgent(store, clusterId, asked.nodeId, clock.now()), this.identityOf(client)]);
     const { response: answer, socket } = await requestUpgrade(
       { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method }) },
       upgradeOf(headers),
@@ -67,7 +67,8 @@ export class AgentRelay {
     await pipeline(answer, response).catch(() => response.destroy());
   }
 
-  #identity({ role, user }: ClientCertificate): Promise<ClientIdentity> {
+  /** The certificate with which this controller asks agents for a person. */
+  identityOf({ role, user }: Pick<ClientCertificate, 'role' | 'user'>): Promise<ClientIdentity> {
     const name = `${role} ${user}`;
     const known = this.#identities.get(name);
     if (known) return known;

@@ -73,7 +73,7 @@ export class SecretsApi {
       const body = await readBody(request, secretMessageBytes);
       const answer = await (request.url === paths.masterKey
         ? this.#options.keys.answer(client, readKeyRequest(body))
-        : this.#answer(client, readSecretsRequest(body)));
+        : this.answer(client, readSecretsRequest(body)));
       response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' }).end(JSON.stringify(answer));
     });
   }
@@ -152,7 +152,11 @@ export class SecretsApi {
         });
   }
 
-  async #answer({ role, user }: ClientCertificate, request: SecretsRequest | PublicKeyRequest): Promise<SecretsAnswer> {
+  /** The caller must authenticate the person, and check the form of the request. */
+  async answer(
+    { role, user }: Pick<ClientCertificate, 'role' | 'user'>,
+    request: SecretsRequest | PublicKeyRequest,
+  ): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;

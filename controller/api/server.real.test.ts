@@ -33,7 +33,7 @@ import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { type Api, type ApiOptions, createApi } from './server.ts';
 import { sweep } from '#controller/maintenance/expired-tokens.ts';
-import { withTransact } from '#store/with-transact.ts';
+import { withTransact } from '#store/overriding.ts';
 
 const clusterId = 'demo';
 const dayMs = 86_400_000;

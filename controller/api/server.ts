@@ -56,6 +56,7 @@ import { announce } from '#controller/maintenance/controller-record.ts';
 import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
 import { AgentRelay, type RelayOptions } from './relay.ts';
+import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { SecretsApi } from './secrets.ts';
 import { KeyApi } from '#controller/keys/key-api.ts';
 import { Keyring } from '#controller/keys/keyring.ts';
@@ -100,6 +101,8 @@ export interface Api {
   address: { host: string; port: number };
   /** For the logins of registries. */
   vault: Vault;
+  /** Those for people, each as `METHOD PATH`. */
+  routes: readonly string[];
   /** Reports in this controller's record whether it trusts the store. */
   noteTrust(refusal: StoreRefusal | undefined): void;
   /** Reports the state of its backups there. */
@@ -123,7 +126,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const vault = new Vault({ ...options, keys: keyring });
   const secrets = new SecretsApi({ ...options, know, refusals, keys, vault });
   const joining = new Joining({ ...options, known }, signing);
-  const handler = new Handler({ ...options, known, refusals, signing, relay, secrets, keys, joining });
+  const people = await createPeopleApi({ ...options, know, relay, secrets, keys });
+  const handler = new Handler({ ...options, known, refusals, signing, relay, secrets, keys, joining, people });
   const listener: Listener = await openListener({
     ...options,
     names,
@@ -132,17 +136,13 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     nodeOf: (socket) => handler.nodeOf(socket),
     onDropped: (remote, reason) => handler.dropped(remote, reason),
   }).catch(async (error: unknown) => {
+    people.close();
     secrets.close();
     await relay.close().finally(() => known.close());
     throw error;
   });
-  const etcdTlsCheck = new EtcdTlsCheck({
-    endpoints: options.members ?? options.endpoints,
-    authorities,
-    clusterId,
-    clock,
-    onChange: () => presence.tell(),
-  });
+  const endpoints = options.members ?? options.endpoints;
+  const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
   const presence = announce({
     ...options,
     ofOurStore: () => known.ofOurStore(),
@@ -158,6 +158,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   return {
     address: listener.address,
     vault,
+    routes: people.routes,
     noteTrust: (refusal) => {
       distrust = refusal && explainDistrust(refusal);
       presence.tell();
@@ -169,6 +170,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       await keyring.close();
       await etcdTlsCheck.close();
       await presence.close();
+      people.close();
       await listener.close();
       await relay.close();
       secrets.close();
@@ -217,6 +219,7 @@ interface HandlerOptions extends ApiOptions {
   relay: AgentRelay;
   secrets: SecretsApi;
   keys: KeyApi;
+  people: PeopleApi;
 }
 
 /** A node that was authenticated by its certificate. */
@@ -260,6 +263,7 @@ class Handler {
     const log = this.#options.log.child({ request_id: requestId, remote });
     let answer: Answer;
     if (isRelayed(request.url ?? '')) return this.#options.relay.handle(request, response);
+    if (!Object.values<string>(paths).includes(request.url?.split('?')[0] ?? '')) return this.#options.people.handle(request, response);
     if (request.method === 'POST' && (request.url === paths.secrets || request.url === paths.masterKey))
       return this.#options.secrets.handle(request, response);
     try {

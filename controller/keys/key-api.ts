@@ -53,7 +53,7 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
-  async answer({ role, user }: ClientCertificate, request: KeyRequest): Promise<KeyAnswer> {
+  async answer({ role, user }: Pick<ClientCertificate, 'role' | 'user'>, request: KeyRequest): Promise<KeyAnswer> {
     if (role !== 'operator' && role !== 'admin') {
       this.#options.refusals.note({ actor: user, action: 'master_key_refused', subject: 'master-keys', reason: request.action });
       throw new PhotonError('api_denied', `this needs the role operator, and you have ${role}`);

@@ -31,7 +31,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
-import { withTransact } from '#store/with-transact.ts';
+import { withTransact } from '#store/overriding.ts';
 import { createApi } from '#controller/api/server.ts';
 
 const clusterId = 'demo';

@@ -28,6 +28,7 @@ import { debugPath } from './debug-protocol.ts';
 import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
+type AgentsOptions = Pick<PersonOptions, 'clock' | 'clusterId' | 'store'>;
 type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
@@ -38,12 +39,14 @@ const deletionMs = 150_000;
 /** One person's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
   readonly role: PersonRole;
-  readonly #options: PersonOptions;
+  readonly #options: AgentsOptions;
+  readonly #mayRelay: boolean;
   readonly #own: ClientIdentity;
   /** Nodes that only a controller can reach. */
   readonly #relayed = new Set<string>();
 
-  private constructor(options: PersonOptions, own: ClientIdentity, role: PersonRole) {
+  private constructor(options: AgentsOptions, own: ClientIdentity, role: PersonRole, mayRelay: boolean) {
+    this.#mayRelay = mayRelay;
     this.role = role;
     this.#options = options;
     this.#own = own;
@@ -52,7 +55,12 @@ export class ClusterAgents {
   /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
   static async open(options: PersonOptions): Promise<ClusterAgents> {
     const { own, role } = await openIdentity(options);
-    return new ClusterAgents(options, own, role);
+    return new ClusterAgents(options, own, role, true);
+  }
+
+  /** For a controller, which asks no other one. `own` stays open. */
+  static inController(options: AgentsOptions, own: ClientIdentity, role: PersonRole): ClusterAgents {
+    return new ClusterAgents(options, { ...own, close: () => Promise.resolve() }, role, false);
   }
 
   logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
@@ -140,7 +148,7 @@ export class ClusterAgents {
         }
         return;
       } catch (thrown) {
-        if (isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable') throw thrown;
+        if (!this.#mayRelay || isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable') throw thrown;
       }
     }
     for await (const part of read({ server: await this.#controller(), own, path: relayPath(nodeId, path), signal })) {

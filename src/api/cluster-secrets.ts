@@ -20,18 +20,32 @@ const finalCodes: readonly ErrorCode[] = [
   'store_full',
 ];
 
+type Request = SecretsRequest | PublicKeyRequest;
+
 /** The caller must call `close`. */
 export class ClusterSecrets {
-  readonly #options: PersonOptions;
-  readonly #own: ClientIdentity;
+  readonly #ask: (...requests: Request[]) => Promise<SecretsAnswer[]>;
+  readonly close: () => Promise<void>;
 
-  private constructor(options: PersonOptions, own: ClientIdentity) {
-    this.#options = options;
-    this.#own = own;
+  private constructor(ask: (...requests: Request[]) => Promise<SecretsAnswer[]>, close: () => Promise<void>) {
+    this.#ask = ask;
+    this.close = close;
   }
 
   static async open(options: PersonOptions): Promise<ClusterSecrets> {
-    return new ClusterSecrets(options, (await openIdentity(options)).own);
+    const { own } = await openIdentity(options);
+    return new ClusterSecrets(
+      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => askAt(api, roots, own, body))),
+      () => own.close(),
+    );
+  }
+
+  /** For a controller that answers the requests itself. */
+  static inController(answer: (request: Request) => Promise<SecretsAnswer>): ClusterSecrets {
+    return new ClusterSecrets(
+      (...requests) => askEach(requests, answer),
+      () => Promise.resolve(),
+    );
   }
 
   async versionsOf(contents: readonly SecretContent[]): Promise<string[]> {
@@ -72,29 +86,18 @@ export class ClusterSecrets {
     const [{ value = '' } = {}] = await this.#ask({ action: 'root', ...internalCa });
     return value;
   }
+}
 
-  close(): Promise<void> {
-    return this.#own.close();
-  }
+async function askEach(requests: readonly Request[], ask: (request: Request) => Promise<SecretsAnswer>): Promise<SecretsAnswer[]> {
+  const answers: SecretsAnswer[] = [];
+  for (const request of requests) answers.push(await ask(request));
+  return answers;
+}
 
-  #ask(...requests: (SecretsRequest | PublicKeyRequest)[]): Promise<SecretsAnswer[]> {
-    return withController(this.#options, async (api, roots) => {
-      const answers: SecretsAnswer[] = [];
-      for (const body of requests) {
-        const answer = await callApi(api, {
-          method: 'POST',
-          path: paths.secrets,
-          roots,
-          own: this.#own,
-          body,
-          largestAnswer: secretMessageBytes,
-        });
-        if (answer.status !== 200) throw errorOf(api, answer);
-        answers.push(answer.fields);
-      }
-      return answers;
-    });
-  }
+async function askAt(api: string, roots: string, own: ClientIdentity, body: Request): Promise<SecretsAnswer> {
+  const answer = await callApi(api, { method: 'POST', path: paths.secrets, roots, own, body, largestAnswer: secretMessageBytes });
+  if (answer.status !== 200) throw errorOf(api, answer);
+  return answer.fields;
 }
 
 /** Implements `askAboutKey` of operations. */

@@ -254,6 +254,7 @@ export type ModRevision = number;
 export type AddressRanges3 = string[];
 
 export interface Records {
+  ApiRequest?: ApiRequest;
   Assignment?: Assignment;
   AuditHead?: AuditHead;
   AuditRecord?: AuditRecord;
@@ -289,6 +290,34 @@ export interface Records {
   TlsReport?: TlsReport;
   Volume?: Volume;
   WaitingMachine?: WaitingMachine;
+}
+/**
+ * A request to the API with an `Idempotency-Key`, kept for an hour: key `requests/{person_sha256}/{key_sha256}`.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "ApiRequest".
+ */
+export interface ApiRequest {
+  /**
+   * Hash of the person's name and roles.
+   */
+  person_sha256: string;
+  /**
+   * Hash of the key.
+   */
+  key_sha256: string;
+  /**
+   * Hash of the key, the operation and its input.
+   */
+  request_sha256: string;
+  /**
+   * The record of a failed request is deleted.
+   */
+  state: 'running' | 'done';
+  /**
+   * The result as JSON; absent if it is secret or large.
+   */
+  result?: string;
 }
 /**
  * Everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.

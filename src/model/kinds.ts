@@ -39,6 +39,7 @@ export interface RecordByKind {
   secret: t.Secret;
   'secret-value': t.SecretValue;
   'master-keys': t.MasterKeys;
+  'api-request': t.ApiRequest;
 }
 export type Kind = keyof RecordByKind;
 export type AnyRecord = RecordByKind[Kind];
@@ -203,6 +204,14 @@ export const kinds = {
     schema: 'secret-value',
     root: 'secrets',
     path: 'values/{scope}/{name}/{version}',
+    aliases: [],
+    operator: false,
+  },
+  'api-request': {
+    title: 'ApiRequest',
+    schema: 'api-request',
+    root: 'secrets',
+    path: 'requests/{person_sha256}/{key_sha256}',
     aliases: [],
     operator: false,
   },

@@ -4,7 +4,7 @@ import { PhotonError } from '#model/errors.ts';
 import { formatIn, formatVersion, isNewerFormat, newerFormatError } from '#model/format.ts';
 import { keyOf } from '#model/keys.ts';
 import type { Store } from '#platform/ports.ts';
-import { withTransact } from './with-transact.ts';
+import { withTransact } from './overriding.ts';
 
 /**
  * Returns the format that the meta record names; undefined if none. Throws `store_too_new` if it is newer than this program's, and

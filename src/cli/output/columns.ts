@@ -368,6 +368,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'VERSION', cell: (r) => r.versions[0]?.version ?? '' },
     { name: 'CHANGED', cell: (r, view) => ageOf(r.versions[0]?.created_at, view.nowMs) },
   ],
+  'api-request': [{ name: 'STATE', cell: (r) => r.state }],
   'secret-value': [
     { name: 'NAME', cell: (r) => r.name },
     { name: 'SCOPE', cell: (r) => r.scope },

@@ -1,6 +1,7 @@
 // The JSON schemas of schemas/ and the validators that ajv generated from them.
 // Guarantees: returns all errors of ajv, with their schemas; unknown fields are listed separately from other errors.
 import type { ErrorObject, ValidateFunction } from 'ajv';
+import apiRequest from '#schemas/api-request.json' with { type: 'json' };
 import assignment from '#schemas/assignment.json' with { type: 'json' };
 import auditHead from '#schemas/audit-head.json' with { type: 'json' };
 import auditRecord from '#schemas/audit-record.json' with { type: 'json' };
@@ -91,6 +92,7 @@ const files: Record<SchemaFile, unknown> = {
   'revoked-certificate': revokedCertificate,
   secret,
   'secret-value': secretValue,
+  'api-request': apiRequest,
   'master-keys': masterKeys,
   'seen-calls': seenCalls,
   'call-target': callTarget,

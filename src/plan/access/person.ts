@@ -1,5 +1,5 @@
 // A person or a pipeline that has logged in to the API, whatever the credential was.
-import type { PersonRole } from './access-roles.ts';
+import { type PersonRole, personRoles } from './access-roles.ts';
 
 /** Without `stack`, the role holds for the whole cluster. */
 export interface RoleBinding {
@@ -11,4 +11,9 @@ export interface RoleBinding {
 export interface Person {
   name: string;
   roles: readonly RoleBinding[];
+}
+
+/** The highest role that holds for the whole cluster. */
+export function clusterRoleOf({ roles }: Person): PersonRole | undefined {
+  return personRoles.findLast((role) => roles.some((one) => one.role === role && one.stack === undefined));
 }

@@ -1,10 +1,10 @@
-// Replaces the transactions of a store.
+// Replaces some methods of a store.
 import type { Store } from '#platform/ports.ts';
 
-/** The same store with another `transact`. */
-export function withTransact(store: Store, transact: Store['transact']): Store {
+/** The same store with these methods. */
+export function overriding(store: Store, methods: Partial<Store>): Store {
   return {
-    transact,
+    transact: (guards, operations) => store.transact(guards, operations),
     get: (key) => store.get(key),
     list: (prefix, options) => store.list(prefix, options),
     watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
@@ -14,5 +14,11 @@ export function withTransact(store: Store, transact: Store['transact']): Store {
     leaseRevoke: (lease) => store.leaseRevoke(lease),
     compact: (revision) => store.compact(revision),
     close: () => store.close(),
+    ...methods,
   };
+}
+
+/** The same store with another `transact`. */
+export function withTransact(store: Store, transact: Store['transact']): Store {
+  return overriding(store, { transact });
 }

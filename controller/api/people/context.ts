@@ -1,0 +1,55 @@
+// The context in which the controller runs an operation for a person.
+// Guarantees: no operation reads a file or an image of the controller's machine.
+import type { WebSocket } from 'ws';
+import { ClusterAgents } from '#api/cluster-agents.ts';
+import { ClusterSecrets } from '#api/cluster-secrets.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { ImagesContext } from '#ops/agents/images.ts';
+import type { AgentsContext } from '#ops/agents/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import type { KeysContext } from '#ops/secrets/master-key.ts';
+import type { StackContext } from '#ops/stacks/directories.ts';
+import { clusterRoleOf } from '#plan/access/person.ts';
+import type { AgentRelay } from '#controller/api/relay.ts';
+import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
+import type { SecretsApi } from '#controller/api/secrets.ts';
+import type { KeyApi } from '#controller/keys/key-api.ts';
+import type { Caller } from './callers.ts';
+
+/** The controller's own access, which is unlimited. */
+export interface ContextParts extends Pick<OpContext, 'audit' | 'clock' | 'clusterId' | 'random' | 'store'> {
+  relay: AgentRelay;
+  secrets: SecretsApi;
+  keys: KeyApi;
+}
+
+/** Fits every operation. */
+export type PersonContext = StackContext & ImagesContext & KeysContext & AgentsContext<WebSocket>;
+
+export function contextFor(parts: ContextParts, { person, signal }: Caller): PersonContext {
+  const { audit, clock, clusterId, keys, random, relay, secrets, store } = parts;
+  const client = { user: person.name, role: clusterRoleOf(person) ?? 'viewer' };
+  const refuse = (what: string): never => {
+    throw new PhotonError('unsupported', `the controller can't read ${what} of your machine`);
+  };
+  return {
+    store,
+    audit,
+    clusterId,
+    clock,
+    random,
+    signal,
+    operator: person.name,
+    openAgents: async () => ClusterAgents.inController(parts, await relay.identityOf(client), client.role),
+    openSecrets: () =>
+      Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(client, readSecretsRequest(bodyOf(request))))),
+    askAboutKey: (request) => keys.answer(client, readKeyRequest(bodyOf(request))),
+    findImage: (name) => refuse(`the image ${name}`),
+    directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
+  };
+}
+
+/** The requests of operations pass the same checks as those of `photoncloud-ctl`. */
+function bodyOf(request: object): Buffer {
+  return Buffer.from(JSON.stringify(request));
+}

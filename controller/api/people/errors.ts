@@ -1,0 +1,56 @@
+// Turns errors into the responses of RFC 9457.
+// Guarantees: the text of an unexpected exception appears only in the log.
+import { STATUS_CODES } from 'node:http';
+import type { FastifyRequest } from 'fastify';
+import type { ApiError } from '#api/people-protocol.ts';
+import { asPhotonError, type ErrorClass, type ErrorCode, PhotonError } from '#model/errors.ts';
+import { GrantNeeded } from '#ops/grants/requests.ts';
+import type { Log } from '#platform/ports.ts';
+
+/** An error whose status does not follow from its code. */
+export class HttpError extends PhotonError {
+  readonly status: number;
+
+  constructor(status: number, ...given: ConstructorParameters<typeof PhotonError>) {
+    super(...given);
+    this.status = status;
+  }
+}
+
+const statusByClass: Record<ErrorClass, number> = { invalid: 400, conflict: 409, terminal: 422, retryable: 503 };
+const statusByCode: Partial<Record<ErrorCode, number>> = {
+  api_denied: 403,
+  store_denied: 403,
+  policy_refused: 403,
+  not_found: 404,
+  too_large: 413,
+  internal: 500,
+  timeout: 504,
+};
+
+/** Logs an unexpected exception. */
+export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, log: Log): ApiError {
+  const error = asPhotonError(fromFastify(thrown));
+  const { code, expected, next, where } = error;
+  const status = error instanceof HttpError ? error.status : (statusByCode[code] ?? statusByClass[error.class]);
+  const fields = { type: `urn:photoncloud:error:${code}`, title: STATUS_CODES[status] ?? '', status, code, request_id: id };
+  if (code === 'internal') {
+    log.error({ request_id: id, err: error }, 'could not answer a request');
+    return { ...fields, detail: 'the controller failed', advice: `See the controller's log, request ${id}` };
+  }
+  return {
+    ...fields,
+    detail: error.message,
+    ...(where !== undefined && { path: where }),
+    ...(expected !== undefined && { expected }),
+    ...(next !== undefined && { advice: next }),
+    ...(error instanceof GrantNeeded && { grant_needed: { requests: [...error.requests], may_grant: error.mayGrant } }),
+  };
+}
+
+/** fastify's own refusals: of a body that is too large, no JSON, or of another type. */
+function fromFastify(thrown: unknown): unknown {
+  if (!(thrown instanceof Error) || !('statusCode' in thrown) || typeof thrown.statusCode !== 'number' || thrown.statusCode >= 500)
+    return thrown;
+  return new HttpError(thrown.statusCode, thrown.statusCode === 413 ? 'too_large' : 'invalid_argument', thrown.message);
+}

@@ -1,0 +1,101 @@
+// One route for each operation.
+// Guarantees: an operation runs only for a person with its role. It continues to its end if the client disconnects; only waits and streams
+// end then. Progress is produced no faster than the client reads it.
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { mediaTypes, nextCursorHeader, type OperationLine, operationPath } from '#api/people-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import * as operations from '#ops/index.ts';
+import type { OperationName } from '#ops/types.ts';
+import { operationRefusal, type OperationRule, operationRules } from '#plan/access/operations.ts';
+import type { Log } from '#platform/ports.ts';
+import type { Callers } from './callers.ts';
+import { contextFor, type ContextParts, type PersonContext } from './context.ts';
+import { apiErrorOf } from './errors.ts';
+import { runOnlyOnce } from './idempotency.ts';
+import { type PageQuery, readPage } from './pages.ts';
+import { ResponseStream } from './response-stream.ts';
+
+export interface OperationsOptions extends ContextParts {
+  callers: Callers;
+  log: Log;
+}
+
+type Operation = (context: PersonContext, input: never) => Promise<unknown> | AsyncGenerator<unknown, unknown>;
+
+const byName: Record<OperationName, Operation> = operations;
+
+/** Room for the bundle of a compose file. */
+const largestBodyBytes = 8 * 1024 * 1024;
+
+export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
+  const { callers } = options;
+  for (const name of Object.keys(operations) as OperationName[]) {
+    const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
+      await callers.admit(request, reply);
+      const refusal = operationRefusal(callers.of(request).person, operationRules[name]);
+      if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: 'To see your roles: photoncloud-ctl auth whoami' });
+    };
+    app.post(operationPath(name), { onRequest: authorize, bodyLimit: largestBodyBytes }, (request, reply) =>
+      request.headers.accept?.includes(mediaTypes.lines)
+        ? sendLines(name, request, reply, options)
+        : sendResult(name, request, reply, options),
+    );
+  }
+}
+
+async function sendResult(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {
+  const result = await answer(name, request, reply, options, () => Promise.resolve());
+  await reply.type('application/json').send(JSON.stringify(result));
+}
+
+async function sendLines(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {
+  const stream = new ResponseStream(reply, { type: mediaTypes.lines, keepAlive: '\n' }, options.clock);
+  const send = async (line: OperationLine): Promise<void> => {
+    if (!stream.write(`${JSON.stringify(line)}\n`)) await stream.drained();
+  };
+  try {
+    await send({ result: await answer(name, request, reply, options, (progress) => send({ progress })) });
+  } catch (thrown) {
+    if (!stream.hasBegun) throw thrown;
+    await send({ error: apiErrorOf(thrown, request, options.log) });
+  } finally {
+    stream.end();
+  }
+}
+
+/** The result; null if the operation has none. */
+async function answer(
+  name: OperationName,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: OperationsOptions,
+  onProgress: (progress: unknown) => Promise<void>,
+): Promise<unknown> {
+  const { changes, isSecret }: OperationRule = operationRules[name];
+  const caller = options.callers.of(request);
+  const context = contextFor(options, caller);
+  const input = request.body ?? {};
+  const run = async (within: PersonContext): Promise<unknown> => {
+    const running = byName[name](within, input as never);
+    if (running instanceof Promise) return (await running) ?? null;
+    for (let next = await running.next(); ; next = await running.next()) {
+      if (next.done) return next.value ?? null;
+      await onProgress(next.value);
+    }
+  };
+  const query = request.query as PageQuery;
+  if (query.limit !== undefined || query.cursor !== undefined) {
+    if (changes) throw new PhotonError('invalid_argument', 'an operation that changes something has no pages', { where: 'limit' });
+    const { items, nextCursor } = await readPage(context, query, run);
+    if (nextCursor !== undefined) reply.header(nextCursorHeader, nextCursor);
+    return items;
+  }
+  const key = request.headers['idempotency-key'];
+  if (key === undefined || !changes) return run(context);
+  return runOnlyOnce(
+    options.store,
+    options.clusterId,
+    { key, person: caller.person, operation: name, input, isSecret: isSecret === true },
+    () => run(context),
+  );
+}

@@ -1,0 +1,94 @@
+// The API of a controller on a store in memory, for tests.
+import { rm } from 'node:fs/promises';
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import { request } from 'node:https';
+import { json } from 'node:stream/consumers';
+import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
+import { operationPath } from '#api/people-protocol.ts';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
+import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
+import { systemRandom } from '#platform/random.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { auditKey, openAuditChain } from '#store/audit/chain.ts';
+import { addMasterKey } from '#store/testing/master-key.ts';
+import { MemoryStore } from '#store/testing/memory-store.ts';
+import { type Api, createApi } from '#controller/api/server.ts';
+
+/** A request; by default an anonymous GET to the first controller. */
+export interface TestRequest {
+  method?: string;
+  /** JSON, unless it is a string. */
+  body?: unknown;
+  headers?: OutgoingHttpHeaders;
+  certificate?: Pick<ClientIdentity, 'certPem' | 'keyPem'>;
+  controller?: number;
+}
+
+export type TestApi = Awaited<ReturnType<typeof startTestApi>>;
+
+/** A cluster `demo` with the APIs of some controllers, and no leader. The caller must call `close`. */
+export async function startTestApi(controllers = 1) {
+  const clusterId = 'demo';
+  const store = new MemoryStore(systemClock).client('controller');
+  const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
+  const authorities = createAuthorities({ clusterId, now: Date.now() });
+  const dir = await ownDirectory('run', 'api');
+  await saveAuthorities(dir, authorities);
+  await addMasterKey(store, clusterId, dir);
+  const caDirectory = await openCaDirectory({ ...ports, caDir: dir });
+  const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  const apis: Api[] = [];
+  while (apis.length < controllers) {
+    const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
+    apis.push(
+      await createApi({ ...ports, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] }),
+    );
+    for (const kind of ['ca', 'controller'] as const)
+      await waitFor(kind, async () => (await store.list(prefixOf(clusterId, kind))).kvs.length > 0);
+  }
+  const identities: ClientIdentity[] = [];
+  const url = (controller = 0): string => `https://127.0.0.1:${apis[controller]?.address.port}`;
+  /** Resolves with the headers of the response. */
+  const send = (path: string, { body, certificate, controller, headers, method }: TestRequest = {}): Promise<IncomingMessage> =>
+    new Promise((resolve, reject) => {
+      const tls = { ca: authorities.root.certPem, cert: certificate?.certPem, key: certificate?.keyPem, agent: false };
+      const type = body === undefined ? {} : { 'content-type': 'application/json' };
+      request(url(controller) + path, { ...tls, method, headers: { ...type, ...headers } }, resolve)
+        .on('error', reject)
+        .end(typeof body === 'string' ? body : JSON.stringify(body));
+    });
+  return {
+    ...ports,
+    authorities,
+    apis,
+    url,
+    put,
+    send,
+    /** A certificate that the store lists until its `close`. */
+    async certificate(role: PersonRole, user: string = role): Promise<ClientIdentity> {
+      const identity = await registerClient({ ...ports, user, role });
+      identities.push(identity);
+      return identity;
+    },
+    /** Calls an operation. `query` starts with a question mark. */
+    async call(name: string, input: unknown, { query = '', ...more }: TestRequest & { query?: string } = {}) {
+      const response = await send(operationPath(name) + query, { method: 'POST', body: input, ...more });
+      return { status: response.statusCode, headers: response.headers, body: await json(response) };
+    },
+    async close(): Promise<void> {
+      for (const one of [...identities, ...apis]) await one.close();
+      caDirectory.close();
+      // Their timers would keep the process alive.
+      for (const { lease } of (await store.list('')).kvs) if (lease !== '0') await store.leaseRevoke(lease).catch(() => undefined);
+      await store.close();
+      await rm(dir, { recursive: true, force: true });
+    },
+  };
+}

@@ -2,10 +2,9 @@
 import { Argument, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/kinds.ts';
-import type { Context, StoreContext } from './context.ts';
+import type { Context, DirectContext, StoreContext } from './context.ts';
 import { parseDuration } from '#model/duration.ts';
 import { idOf } from '#ops/records/kinds.ts';
-import { completeName } from '#ops/records/short-names.ts';
 
 const defaultWait = '5m';
 
@@ -13,10 +12,15 @@ const defaultWait = '5m';
  * Turns a function into an action for commander: opens the store, calls the function with the typed arguments and options of its command,
  * and closes the store. The function returns the exit code. `storeOf`: the store to use if the operator names none.
  */
-export type Action = <A extends unknown[]>(
-  run: (context: Context, ...given: A) => Promise<number>,
+type ActionWith<C> = <A extends unknown[]>(
+  run: (context: C, ...given: A) => Promise<number>,
   storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
 ) => (...given: A) => Promise<void>;
+
+/** For a command that needs the store itself, and so does not work through the API. */
+export type DirectAction = ActionWith<DirectContext>;
+
+export type Action = ActionWith<Context> & { direct: DirectAction };
 
 /** As `Action`, for a command that works on the whole store instead of one cluster. */
 export type StoreAction = <A extends unknown[]>(
@@ -31,7 +35,7 @@ export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
 /** As `action`, for a command whose first argument is a service: completes a short name. */
 export function onService(action: Action) {
   return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number>) =>
-    action(async (context, name: string, ...given: A) => run(context, await completeName(context, { name }), ...given));
+    action(async (context, name: string, ...given: A) => run(context, await context.ops.completeName({ name }), ...given));
 }
 
 /** `--wait [timeout]`; its value is in milliseconds. */

@@ -1,14 +1,15 @@
-// The context of every command: the store, the cluster, and the output.
+// The contexts of commands: the operations and the output, and for commands with direct access also the store.
 // Guarantees: if the store does not answer within the timeout, a call fails with an error that names the endpoints.
 import type { WebSocket } from 'ws';
-import type { Clock, Store } from '#platform/ports.ts';
+import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { AgentsContext } from '#ops/agents/context.ts';
+import type { AgentsContext, ChannelsContext } from '#ops/agents/context.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { FormatExceptions } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { explainDeniedWrite } from '#ops/records/write-access.ts';
+import type { Operations } from './operations.ts';
 
 export type OutputFormat = 'table' | 'wide' | 'json' | 'yaml';
 
@@ -35,13 +36,22 @@ export interface StoreContext {
   clock: Clock;
 }
 
-export interface Context extends StoreContext, AgentsContext<WebSocket>, SecretsContext, KeysContext {
+/** For commands that work through the API too. */
+export interface Context extends Omit<StoreContext, 'store' | 'connection'>, ChannelsContext<WebSocket> {
+  ops: Operations;
+  clusterId: string;
+  random: Random;
+}
+
+/** For commands that need the store itself. */
+export interface DirectContext extends StoreContext, AgentsContext<WebSocket>, SecretsContext, KeysContext {
+  ops: Operations;
   /** The same context over another connection. The caller must close its `audit` and `store`. */
-  over: (connection: StoreOptions, exceptions?: FormatExceptions) => Context;
+  over: (connection: StoreOptions, exceptions?: FormatExceptions) => DirectContext;
   /** The current configuration file, or the default path if there is none. */
   configFile: string;
   /** Saves the store's endpoints that the controllers report, for later commands. */
-  learnEndpoints?: (context: Context) => Promise<void>;
+  learnEndpoints?: (context: DirectContext) => Promise<void>;
 }
 
 /** Limits the duration of each call. Watches have no limit. */

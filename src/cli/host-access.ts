@@ -4,10 +4,9 @@ import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
 import { PhotonError } from '#model/errors.ts';
 import { type AccessRequest, type Consent, GrantNeeded } from '#ops/grants/requests.ts';
-import type { SecretsContext } from '#ops/secrets/context.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/access/describe-access.ts';
-import type { Terminal } from './context.ts';
+import type { Context, Terminal } from './context.ts';
 
 /** `--allow-host-access`. */
 export function allowFlag() {
@@ -61,15 +60,18 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
 }
 
 /** The request with the values of the variables that `printRequests` lists. */
-async function withValues(context: SecretsContext, request: AccessRequest, isStored = false): Promise<AccessRequest> {
+async function withValues({ ops }: Context, request: AccessRequest, isStored = false): Promise<AccessRequest> {
   const { executes, stack } = request;
   if (!executes.run || !listsSpec(request, isStored)) return request;
-  return { ...request, executes: { ...executes, run: await revealVariables(context, executes.run, stack) } };
+  const run = await revealVariables(executes.run, async ({ name, version }) =>
+    Buffer.from((await ops.showSecret({ name, stack, version })).value, 'base64'),
+  );
+  return { ...request, executes: { ...executes, run } };
 }
 
 /** Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them. */
 export async function withConsent<R>(
-  context: SecretsContext & { terminal: Terminal },
+  context: Context,
   { allowHostAccess, isStored, laterRevisions = false }: GrantFlags & { isStored?: boolean },
   operation: (consent: Consent) => Promise<R>,
 ): Promise<R> {

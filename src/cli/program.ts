@@ -16,13 +16,13 @@ import { TlsPin } from '#store/tls-pin.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
 import { addClusterCommands } from './commands/cluster/index.ts';
-import { type Context, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
+import { type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
 import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
-import type { Action, StoreAction } from './command.ts';
+import type { Action, DirectAction, StoreAction } from './command.ts';
 import { addApplyCommands } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
@@ -61,6 +61,7 @@ import { addWatchCommand } from './commands/watch.ts';
 import { addWhyCommand } from './commands/why.ts';
 import { addControlPlaneCommands } from './commands/control-plane/command.ts';
 import { openLearnedEndpoints } from './learned-endpoints.ts';
+import { directOperations } from './operations.ts';
 import { storeInspector } from './store-inspector.ts';
 import { explainRefusal } from './connection-diagnosis.ts';
 import { addDevCommand } from './commands/dev/command.ts';
@@ -123,16 +124,17 @@ function personOf({ clock, connection, store }: StoreContext, clusterId: string,
 
 type Open = typeof openContext;
 
-async function openContext(flags: GlobalFlags, { env, terminal, operator, signal }: Host, own?: ClusterSection): Promise<Context> {
+async function openContext(flags: GlobalFlags, { env, terminal, operator, signal }: Host, own?: ClusterSection): Promise<DirectContext> {
   const settings = await resolveSettings(flags, env, own);
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
-  const over: Context['over'] = (options, exceptions) => {
+  const operations = await import('#ops/index.ts');
+  const over: DirectContext['over'] = (options, exceptions) => {
     const unguarded = open(options);
     const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId, exceptions) };
     const chain = { store: opened.store, clusterId, clock: systemClock, name: `ctl ${operator}` };
     const user = storeUserOf(settings) ?? operator;
-    return {
+    const context: Omit<DirectContext, 'ops'> = {
       ...opened,
       clusterId,
       inspector: storeInspector(clusterId, opened.connection),
@@ -146,6 +148,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
+    return { ...context, ops: directOperations(operations, context) };
   };
   const { endpoints, learn } = await openLearnedEndpoints(settings, flags, env);
   const context = over(connectionOf({ ...settings, endpoints }, env));
@@ -157,7 +160,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
-  const action: Action =
+  const direct: DirectAction =
     (run, storeOf) =>
     async (...given) => {
       const command = given.at(-1) as Command;
@@ -184,7 +187,8 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  return { action, storeAction };
+  const action: DirectAction = (run, storeOf) => direct(run, storeOf);
+  return { action: Object.assign(action, { direct }), storeAction };
 }
 
 function installHostOf(host: Host, open: Open, ran: (code: number) => void): InstallHost {
@@ -242,7 +246,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addAuditCommands(program, action);
   addLogsCommand(program, action);
-  addPortForwardCommand(program, action);
+  addPortForwardCommand(program, action.direct);
   addTopCommand(program, action);
   addVolumeCommands(program, action);
   addImageCommands(program, action, host.env);
@@ -254,8 +258,8 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addJobCommands(program, action);
   addCertCommands(program, action, host.env);
   addTlsCommands(program, action);
-  addInitCommand(program, action, host.env);
-  addUpgradeCommand(program, action, host.env);
+  addInitCommand(program, action.direct, host.env);
+  addUpgradeCommand(program, action.direct, host.env);
   addStatusCommand(program, action);
   addProblemsCommand(program, action);
   addWhyCommand(program, action);
@@ -263,7 +267,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addPolicyCommands(program, action, host.env);
   addMeshCommands(program, action, host.env);
   addDoctorCommand(program, action, host.env);
-  addStoreCommands(program, action, storeAction, host.env);
+  addStoreCommands(program, action.direct, storeAction, host.env);
   addClusterCommands(program, action, host.env, host.stdin);
   addComposeCommands(program, host, ran);
   addStackCommands(program, action, host.env);
@@ -274,8 +278,8 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   });
   addDevCommand(program, host, ran);
   const installHost = installHostOf(host, open, ran);
-  addInstallCommands(program, installHost, action);
-  addControlPlaneCommands(program, action, installHost, host.stdin);
+  addInstallCommands(program, installHost, action.direct);
+  addControlPlaneCommands(program, action.direct, installHost, host.stdin);
   return program;
 }
 

@@ -1,10 +1,8 @@
 // apply -f FILE|DIR|- [--dry-run] [--wait[=TIMEOUT]], diff -f FILE|DIR|-: writes the records of documents, or previews the changes.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { applyDocuments, diffDocuments } from '#ops/apply/apply.ts';
 import type { Source } from '#ops/apply/manifest.ts';
 import type { Written } from '#ops/records/written.ts';
-import { waitServices } from '#ops/wait/services.ts';
 import { type Action, collect, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
@@ -36,7 +34,7 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
       action(async (context, { dryRun, file, wait, ...flags }) => {
         const sources = await read(file);
         if (!dryRun) return apply(context, sources, flags, wait);
-        printPreview(context, await diffDocuments(context, { sources, laterRevisions: flags.laterRevisions }));
+        printPreview(context, await context.ops.diffDocuments({ sources, laterRevisions: flags.laterRevisions }));
         return exitCodes.done;
       }),
     );
@@ -46,7 +44,7 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
     .addOption(fileOption())
     .action(
       action(async (context, { file }) => {
-        const preview = await diffDocuments(context, { sources: await read(file) });
+        const preview = await context.ops.diffDocuments({ sources: await read(file) });
         printPreview(context, preview);
         return preview.changes.every((change) => change.action === 'unchanged') ? exitCodes.done : exitCodes.failed;
       }),
@@ -54,7 +52,7 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
 }
 
 async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
-  const written = await withConsent(context, flags, (consent) => applyDocuments(context, { sources, ...consent }));
+  const written = await withConsent(context, flags, (consent) => context.ops.applyDocuments({ sources, ...consent }));
   printWritten(context, written);
   return finishWrite(context, written, timeoutMs);
 }
@@ -66,7 +64,7 @@ export async function finishWrite(context: Context, written: readonly Written[],
     kind === 'service' ? [{ service: id, modRevision }] : [],
   );
   if (code !== exitCodes.done || timeoutMs === undefined || targets.length === 0) return code;
-  const ended = await showWait(context, waitServices(context, { targets, timeoutMs }), timeoutMs);
+  const ended = await showWait(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
   if (ended === exitCodes.failed || ended === exitCodes.timedOut)
     for (const { service } of targets) await printFailedOutput(context, service);
   return ended;

@@ -1,9 +1,7 @@
 // delete KIND ID… [--force] [--wait[=TIMEOUT]]: deletes records, unless the cluster still needs them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { deleteRecords } from '#ops/records/delete.ts';
 import type { Written } from '#ops/records/written.ts';
-import { waitGone } from '#ops/wait/services.ts';
 import { type Action, splitKind, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { showWait } from '#cli/output/wait.ts';
@@ -18,7 +16,7 @@ export function addDeleteCommand(program: Command, action: Action): void {
     .addOption(waitFlag())
     .action(
       action(async (context, kind, ids, { force, wait }) => {
-        const deleted = await deleteRecords(context, { ...splitKind(kind, ids), force });
+        const deleted = await context.ops.deleteRecords({ ...splitKind(kind, ids), force });
         printDeleted(context, deleted);
         return finishDeletion(context, deleted, wait);
       }),
@@ -30,5 +28,5 @@ export async function finishDeletion(context: Context, deleted: readonly Written
   const code = exitCodeOf(deleted);
   const services = deleted.flatMap(({ id, kind }) => (kind === 'service' ? [id] : []));
   if (code !== exitCodes.done || timeoutMs === undefined || services.length === 0) return code;
-  return showWait(context, waitGone(context, { services, timeoutMs }), timeoutMs);
+  return showWait(context, context.ops.waitGone({ services, timeoutMs }), timeoutMs);
 }

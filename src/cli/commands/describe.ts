@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Kind } from '#model/kinds.ts';
 import { describeProblem, type Problem } from '#model/validation/problem.ts';
-import { type Description, describeRecords } from '#ops/records/describe.ts';
+import type { Description } from '#ops/records/describe.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
@@ -23,7 +23,7 @@ export function addDescribeCommand(program: Command, action: Action): void {
 }
 
 async function describe(context: Context, selection: Selection): Promise<number> {
-  await printResult(context, await describeRecords(context, selection), async (descriptions) => {
+  await printResult(context, await context.ops.describeRecords(selection), async (descriptions) => {
     for (const [at, one] of descriptions.entries()) {
       if (at > 0) context.terminal.out('\n');
       await printOne(context, one);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { type EditTarget, readForEdit, writeEdit } from '#ops/apply/edit.ts';
+import type { EditTarget } from '#ops/apply/edit.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -31,7 +31,7 @@ export function addEditCommand(program: Command, action: Action, env: Environmen
 }
 
 async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
-  const { base, document, text: broken, ...record } = await readForEdit(context, target);
+  const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
   const file = join(dir, `${record.id.replaceAll('/', '-') || record.kind}.yaml`);
   const before = broken ?? renderData('yaml', document);
@@ -39,7 +39,7 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
   try {
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
-    const write = (consent: Consent) => writeEdit(context, { ...target, ...consent, base, source: { file, text } });
+    const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
     const result = text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
     printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
   } catch (thrown) {

@@ -1,7 +1,7 @@
 // events [-f] [--for KIND/ID]: prints events, newest last; with -f also new ones until interrupted.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { type EventDocument, followEvents, listEvents } from '#ops/events.ts';
+import type { EventDocument } from '#ops/events.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { type TableRecord, tableOf } from '#cli/output/columns.ts';
@@ -27,7 +27,7 @@ function tableRecord(record: EventDocument): TableRecord {
 }
 
 async function printRecent(context: Context, subject: string | undefined): Promise<number> {
-  await printResult(context, await listEvents(context, { subject }), async (events) => {
+  await printResult(context, await context.ops.listEvents({ subject }), async (events) => {
     const of = subject === undefined ? '' : ` of ${subject}`;
     if (events.length === 0) context.terminal.err(`no events${of}: they are deleted some hours after their last occurrence\n`);
     else await printRecords(context, 'event', events.map(tableRecord));
@@ -38,7 +38,7 @@ async function printRecent(context: Context, subject: string | undefined): Promi
 async function printNew(context: Context, subject: string | undefined): Promise<number> {
   const { clock, output, terminal } = context;
   const printRows = growingTable(terminal);
-  await follow(followEvents(context, { subject }), (batch) => {
+  await follow(context.ops.followEvents({ subject }), (batch) => {
     if (batch.type === 'store') return printStoreEvent(context, batch);
     // The rows of a batch are printed together, so that their columns line up.
     const shown: EventDocument[] = [];

@@ -1,7 +1,6 @@
 // exec SERVICE COMMAND…: runs a command in the container of an app, as `docker compose exec` does.
 import { Readable } from 'node:stream';
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { findRunningInstances } from '#ops/agents/debug.ts';
 import { type Action, onService, positiveNumber } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import { attach, type Streams, terminalOf } from './debug/index.ts';
@@ -15,7 +14,7 @@ export function addExecCommand(program: Command, action: Action, { env, streams 
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
     .action(
       onService(action)(async (context, subject, words, { detach, env: variables = [], index, tty, user, workdir }) => {
-        const [instance] = await findRunningInstances(context, { subject, index });
+        const [instance] = await context.ops.findRunningInstances({ subject, index });
         const exec = { env: variables, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }), detach };
         const request = { command: words, exec, ...(tty && !detach && terminalOf(streams, env)) };
         const { stderr, stdout } = streams;

@@ -1,7 +1,7 @@
 // get KIND [ID…]: prints records.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { getRecords, type Selection } from '#ops/records/get.ts';
+import type { Selection } from '#ops/records/get.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -17,7 +17,7 @@ export function addGetCommand(program: Command, action: Action): void {
 
 /** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */
 export async function get(context: Context, selection: Selection): Promise<number> {
-  const { kind, single, records } = await getRecords(context, selection);
+  const { kind, single, records } = await context.ops.getRecords(selection);
   const documents = records.map(({ record }) => record);
   await printResult(context, single ? documents[0] : documents, () => printRecords(context, kind, records));
   return exitCodes.done;

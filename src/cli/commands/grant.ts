@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { addGrant, type ListedGrant, listGrants, readForRevocation, revokeGrant } from '#ops/grants/grants.ts';
+import type { ListedGrant } from '#ops/grants/grants.ts';
 import { describeHostAccess } from '#plan/access/describe-access.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -39,7 +39,7 @@ const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad'
 
 async function list(context: Context): Promise<number> {
   const { clock, terminal } = context;
-  printResult(context, await listGrants(context), (grants) => {
+  printResult(context, await context.ops.listGrants(), (grants) => {
     const rows = grants.map((grant): Cell[] => [
       ...grantColumns.map(({ cell }) => ({ text: cell(grant, { nowMs: clock.now() }) })),
       { text: String(grant.instances.length) },
@@ -52,7 +52,7 @@ async function list(context: Context): Promise<number> {
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
-  const written = await withConsent(context, { ...flags, isStored: true }, (consent) => addGrant(context, { services, ...consent }));
+  const written = await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.addGrant({ services, ...consent }));
   const shown = written.filter(({ action }) => action !== 'unchanged');
   if (shown.length === 0)
     for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
@@ -62,7 +62,7 @@ async function add(context: Context, names: string[], flags: GrantFlags): Promis
 
 async function revoke(context: Context, service: string, isConfirmed: boolean): Promise<number> {
   const { terminal } = context;
-  const { access, instances } = await readForRevocation(context, { service });
+  const { access, instances } = await context.ops.readForRevocation({ service });
   const lines = [
     `service/${service} loses this access to the machine:`,
     ...access.map((one) => `  - ${describeHostAccess(one)}`),
@@ -72,7 +72,7 @@ async function revoke(context: Context, service: string, isConfirmed: boolean): 
   terminal.err(`${lines.join('\n')}\n`);
   if (!isConfirmed && !(await confirm(terminal, 'Revoke this grant?')))
     throw new PhotonError('invalid_argument', 'the revocation is not confirmed; nothing was deleted', { next: 'To revoke it, add --yes' });
-  const deleted = await revokeGrant(context, { service });
+  const deleted = await context.ops.revokeGrant({ service });
   printDeleted(context, deleted);
   return exitCodeOf(deleted);
 }

@@ -1,7 +1,6 @@
 // image push: sends an image of this machine's Docker to nodes, without a registry.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { pushImage } from '#ops/agents/images.ts';
 import { type Action, collect } from '#cli/command.ts';
 import { withLocalDocker } from '#cli/local-docker.ts';
 import type { Environment } from '#cli/options.ts';
@@ -20,7 +19,7 @@ export function addImageCommands(program: Command, action: Action, env: Environm
       action(async (context, image, { node: nodes }) => {
         const { terminal } = progressContext(context);
         const results = await withLocalDocker(env, context.signal, ({ find }) =>
-          follow(pushImage({ ...context, findImage: find }, { image, nodes }), (event) => printStackEvent(terminal, event)),
+          follow(context.ops.pushImage({ image, nodes }, { findImage: find }), (event) => printStackEvent(terminal, event)),
         );
         printResult(context, results, () => {
           for (const { action: done, error = '', node_id: node } of results) {

@@ -18,14 +18,14 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { exposedEndpoint, exposure } from '#plan/store/store-tls.ts';
 import { changeOf, commitAudited } from '#ops/audit/commit.ts';
 import { writeFirstCa } from '#ops/certificates/ca.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys } from './cert/ca-generation.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
 import { lacksOf } from './store/members.ts';
 import { storeFlags, withNewStore } from './store/new-store.ts';
 import { generationFields, printGeneration } from './cert/ca.ts';
 import { defaultServiceRange } from '#model/service-range.ts';
-import type { Action } from '#cli/command.ts';
+import type { DirectAction } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import { caOptions, readCaOptions } from './cert/ca-options.ts';
 
@@ -44,7 +44,7 @@ export interface InitOptions extends CaOptions {
 }
 
 /** Adds `init`. */
-export function addInitCommand(program: Command, action: Action, env: Environment): void {
+export function addInitCommand(program: Command, action: DirectAction, env: Environment): void {
   caOptions(
     program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
   )
@@ -58,7 +58,7 @@ export function addInitCommand(program: Command, action: Action, env: Environmen
 }
 
 /** Creates the cluster. Returns 1 if the store's members need certificates first, or if its permissions are wrong. */
-export async function init(context: Context, options: InitOptions): Promise<number> {
+export async function init(context: DirectContext, options: InitOptions): Promise<number> {
   const { endpoints, connection } = context;
   const { storeDir, writeConfig } = options;
   checkEndpoints(endpoints, options);
@@ -91,7 +91,7 @@ function checkEndpoints(endpoints: readonly string[], { insecure, storeDir }: In
 
 const isSecure = (endpoints: readonly string[]): boolean => endpoints.every((endpoint) => endpoint.startsWith('https:'));
 
-function newCluster({ clusterId, clock, endpoints }: Context, { environment, serviceRange }: InitOptions): ClusterMeta {
+function newCluster({ clusterId, clock, endpoints }: DirectContext, { environment, serviceRange }: InitOptions): ClusterMeta {
   const meta = {
     cluster_id: clusterId,
     environment,
@@ -111,7 +111,7 @@ function newCluster({ clusterId, clock, endpoints }: Context, { environment, ser
 }
 
 /** Writes the records of the cluster and its CA. Returns the CA; undefined if `cert init` has created it already. */
-async function writeRecords(context: Context, options: InitOptions, record: ClusterMeta): Promise<Generation | undefined> {
+async function writeRecords(context: DirectContext, options: InitOptions, record: ClusterMeta): Promise<Generation | undefined> {
   const { store, clusterId } = context;
   const write = { key: keyOf(clusterId, 'cluster'), value: encodeRecord(record), expect: 0 };
   if ((await store.get(keyOf(clusterId, 'ca'))).kv === undefined) {
@@ -124,7 +124,7 @@ async function writeRecords(context: Context, options: InitOptions, record: Clus
 }
 
 /** Creates the cluster in a store that only its own clients can use. If etcd lacks the certificates for that, only prepares them. */
-async function initSecured(context: Context, options: InitOptions, record: ClusterMeta): Promise<number> {
+async function initSecured(context: DirectContext, options: InitOptions, record: ClusterMeta): Promise<number> {
   const { caDir, passphrase, writeConfig, storeDir, out } = options;
   const { endpoints, connection, clusterId, terminal } = context;
   const configFile = writeConfig ?? context.configFile;
@@ -137,7 +137,7 @@ async function initSecured(context: Context, options: InitOptions, record: Clust
   const generation = await nextGeneration(context, options, []);
   const source = { dir: caDir, passphrase };
   // Configured credentials are of another cluster.
-  const own: Context = { ...context, configFile, connection: { endpoints, ...(connection.tls && { tls: connection.tls }) } };
+  const own: DirectContext = { ...context, configFile, connection: { endpoints, ...(connection.tls && { tls: connection.tls }) } };
   const create = (): Promise<number> =>
     asAdministrator(own, source, async (administrator) => {
       const { admin, access, storeCa, members } = administrator;
@@ -160,7 +160,7 @@ async function initSecured(context: Context, options: InitOptions, record: Clust
 }
 
 function printCluster(
-  context: Context,
+  context: DirectContext,
   record: ClusterMeta,
   { generation, configFile }: { generation: Generation | undefined; configFile: string | undefined },
 ): void {
@@ -172,7 +172,7 @@ function printCluster(
   });
 }
 
-async function refuseExisting({ store, clusterId, endpoints }: Context): Promise<void> {
+async function refuseExisting({ store, clusterId, endpoints }: DirectContext): Promise<void> {
   const { kv } = await store.get(keyOf(clusterId, 'cluster'));
   if (!kv) return;
   throw new PhotonError('already_exists', `cluster ${clusterId} exists already`, {
@@ -195,7 +195,7 @@ async function refuseToOverwrite(file: string): Promise<void> {
   });
 }
 
-async function saveConfig({ clusterId, endpoints, connection }: Context, file: string): Promise<void> {
+async function saveConfig({ clusterId, endpoints, connection }: DirectContext, file: string): Promise<void> {
   const { username, caFile: ca_file, certFile: cert_file, keyFile: key_file, passwordFile: password_file } = connection;
   const files = Object.entries({ ca_file, cert_file, key_file, password_file });
   const cluster = {

@@ -6,10 +6,9 @@ import { age, parseDuration } from '#model/duration.ts';
 import { exitCodes } from '#model/errors.ts';
 import type { JobRun } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
-import { type JobSummary, type ListedRun, listJobs, listRuns } from '#ops/jobs/list.ts';
-import { followJobOutput, type OutputEvent, type OutputQuery, readJobOutput, type RunEvent } from '#ops/jobs/output.ts';
+import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
+import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#ops/jobs/progress.ts';
-import { runJob, stopRun, waitRun } from '#ops/jobs/runs.ts';
 import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
@@ -68,7 +67,7 @@ export function exitCodeOfRun(run: JobRun): number {
 async function showRun(context: Context, id: string, timeoutMs?: number): Promise<{ code: number; run: JobRun | undefined }> {
   let run: JobRun | undefined;
   async function* wait() {
-    const result = yield* waitRun(context, { run: id, timeoutMs });
+    const result = yield* context.ops.waitRun({ run: id, timeoutMs });
     run = result.run;
     return result;
   }
@@ -78,7 +77,7 @@ async function showRun(context: Context, id: string, timeoutMs?: number): Promis
 
 async function start(context: Context, job: string, detach: boolean, timeoutMs?: number): Promise<number> {
   const { terminal } = context;
-  const created = await runJob(context, { job });
+  const created = await context.ops.runJob({ job });
   if (detach) {
     printChange(context, created, { done: 'created', already: '' });
     return exitCodes.done;
@@ -96,7 +95,7 @@ async function start(context: Context, job: string, detach: boolean, timeoutMs?:
 }
 
 async function stop(context: Context, name: string, timeoutMs?: number): Promise<number> {
-  const stopped = await stopRun(context, { run: name });
+  const stopped = await context.ops.stopRun({ run: name });
   printChange(context, stopped, { done: 'stopping', already: 'has ended or is being stopped already' });
   if (timeoutMs === undefined) return exitCodes.done;
   const { code, run } = await showRun(context, stopped.id, timeoutMs);
@@ -118,7 +117,7 @@ async function printJobs(context: Context): Promise<number> {
       { text: job.next_run_at ?? '' },
     ];
   };
-  printResult(context, await listJobs(context), (jobs) =>
+  printResult(context, await context.ops.listJobs(), (jobs) =>
     terminal.out(renderTable(['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], jobs.map(cells), terminal.colour)),
   );
   return exitCodes.done;
@@ -140,7 +139,7 @@ async function printRuns(context: Context, job: string): Promise<number> {
       { text: run.message ?? '' },
     ];
   };
-  printResult(context, await listRuns(context, { job }), (runs) =>
+  printResult(context, await context.ops.listRuns({ job }), (runs) =>
     terminal.out(renderTable(['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'], runs.map(cells), terminal.colour)),
   );
   return exitCodes.done;
@@ -152,7 +151,7 @@ function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {
 
 async function printLogs(context: Context, query: OutputQuery): Promise<number> {
   let run!: JobRun;
-  const outputs = await follow(readJobOutput(context, query), (event) => {
+  const outputs = await follow(context.ops.readJobOutput(query), (event) => {
     run = event.run;
     printNewest(context, event);
   });
@@ -165,7 +164,7 @@ async function printLogs(context: Context, query: OutputQuery): Promise<number> 
 }
 
 async function followLogs(context: Context, query: OutputQuery): Promise<number> {
-  await follow(followJobOutput(context, query), (event) => {
+  await follow(context.ops.followJobOutput(query), (event) => {
     if (event.type === 'run') return printNewest(context, event);
     if (event.type === 'store') return printStoreEvent(context, event);
     printEvent(context, event, () => {

@@ -3,7 +3,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { rotateKey, splitNewKey, unsealKey } from '#ops/secrets/master-key.ts';
+import type { InputOf } from '#ops/types.ts';
 import { shareCount, sharesNeeded } from '#plan/secrets/shares.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -50,15 +50,15 @@ export function addSealCommands(cluster: Command, action: Action, stdin: () => P
     .action(action((context) => unseal(context, stdin)));
 }
 
-async function rotate(context: Context, input: Parameters<typeof rotateKey>[1]): Promise<{ key_id: string }> {
-  const result = await follow(rotateKey(context, input), ({ step }) => context.terminal.err(`${visible(step)}\n`));
+async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ key_id: string }> {
+  const result = await follow(context.ops.rotateKey(input), ({ step }) => context.terminal.err(`${visible(step)}\n`));
   if (input.is_stolen) context.terminal.err(afterTheft);
   return result;
 }
 
 async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<number> {
   const { terminal } = context;
-  const result = await splitNewKey(context, { is_lost: isLost });
+  const result = await context.ops.splitNewKey({ is_lost: isLost });
   terminal.err(`The shares, shown only this once. Give each to another person: without ${sharesNeeded} of them, all secrets are lost.\n\n`);
   printResult(context, result, ({ shares }) => terminal.out(shares.map((share) => `${visible(share)}\n`).join('')));
   terminal.err('\nKeep previous shares until this command has ended.\n');
@@ -73,12 +73,12 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
 
 async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promise<number> {
   const { terminal } = context;
-  let { shares_needed: needed } = await unsealKey(context, { shares: [] });
+  let { shares_needed: needed } = await context.ops.unsealKey({ shares: [] });
   while (needed > 0) {
     const text = (await terminal.ask?.(`share (${needed} more, or Enter to stop): `, true)) ?? Buffer.from(await stdin()).toString();
     const shares = text.match(/\S+/g);
     if (!shares) break;
-    const result = await unsealKey(context, { shares });
+    const result = await context.ops.unsealKey({ shares });
     printWarnings(context, result);
     needed = result.shares_needed;
     if (!terminal.ask) break;

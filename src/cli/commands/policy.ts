@@ -3,8 +3,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { defaultConfigFile } from '#model/node-files.ts';
-import { type AccessExplanation, type CallExplanation, explainPolicy } from '#ops/policies/explain.ts';
-import { suggestMissingPolicies } from '#ops/policies/suggestions.ts';
+import type { AccessExplanation, CallExplanation } from '#ops/policies/explain.ts';
 import { type Action, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import type { Environment } from '#cli/options.ts';
@@ -37,7 +36,7 @@ export function addPolicyCommands(program: Command, action: Action, env: Environ
 
 async function explain(context: Context, source: string, target: string): Promise<number> {
   const { terminal } = context;
-  const result = await explainPolicy(context, { source, target });
+  const result = await context.ops.explainPolicy({ source, target });
   printResult(context, result, (one) =>
     terminal.out(`${one.source} → ${one.target} in ${one.environment}\n  ${linesOf(one).join('\n  ')}\n`),
   );
@@ -67,7 +66,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
 /** In each format, stdout has only documents, so that `apply` accepts it. */
 async function suggest(context: Context): Promise<number> {
   const { terminal } = context;
-  const { policies, all_allowed: allAllowed, warnings } = await suggestMissingPolicies(context);
+  const { policies, all_allowed: allAllowed, warnings } = await context.ops.suggestMissingPolicies();
   const documents = policies.map(({ record }) => record);
   printResult(context, documents, () =>
     terminal.out(policies.map(({ record, nodes }) => `# seen by ${nodes.join(', ')}\n${renderData('yaml', record)}`).join('---\n')),

@@ -1,7 +1,6 @@
 // problems: lists what is wrong now.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { listProblems } from '#ops/status.ts';
 import type { ClusterProblem } from '#plan/problems/problem.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -16,7 +15,7 @@ export function addProblemsCommand(program: Command, action: Action): void {
     .action(
       action(async (context) => {
         const { colour, out } = context.terminal;
-        const problems = await listProblems(context);
+        const problems = await context.ops.listProblems();
         printResult(context, problems, () => {
           if (problems.length === 0) out('no problems\n');
           for (const one of problems) {

@@ -1,6 +1,5 @@
 // put KIND [ID] -f FILE|-: writes one record.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
-import { putRecord } from '#ops/apply/apply.ts';
 import { writableKind } from '#ops/records/kinds.ts';
 import type { Action } from '#cli/command.ts';
 import { allowFlag, laterFlag, withConsent } from '#cli/host-access.ts';
@@ -29,7 +28,7 @@ export function addPutCommand(program: Command, action: Action, stdin: () => Pro
         // Refuses a wrong kind before it waits for stdin.
         const kind = writableKind(name, force, 'write');
         const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
-        const written = await withConsent(context, flags, (consent) => putRecord(context, { ...input, ...consent }));
+        const written = await withConsent(context, flags, (consent) => context.ops.putRecord({ ...input, ...consent }));
         printWritten(context, written);
         return exitCodeOf(written);
       }),

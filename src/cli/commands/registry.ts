@@ -1,7 +1,7 @@
 // registry login|list|logout: manages the cluster's logins for private registries.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { listLogins, loginRegistry, loginTitle, logoutRegistry } from '#ops/registries.ts';
+import { loginTitle } from '#ops/registries.ts';
 import type { Action } from '#cli/command.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';
@@ -18,7 +18,7 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
         const { terminal } = context;
         const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
         const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');
-        const saved = await loginRegistry(context, { registry, stack, username, password });
+        const saved = await context.ops.loginRegistry({ registry, stack, username, password });
         if (saved.unchecked !== undefined) terminal.err(`could not check the login: ${visible(saved.unchecked)}\n`);
         const accepted = saved.unchecked === undefined ? 'accepted and ' : '';
         printResult(context, saved, () =>
@@ -33,7 +33,7 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
     .action(
       action(async (context) => {
         const { terminal } = context;
-        printResult(context, await listLogins(context), (logins) => {
+        printResult(context, await context.ops.listLogins(), (logins) => {
           const rows = logins.map((one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by].map((text) => ({ text })));
           terminal.out(renderTable(['REGISTRY', 'STACK', 'UPDATED', 'BY'], rows, terminal.colour));
         });
@@ -46,7 +46,7 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
     .option('--stack <stack>', 'the login of this stack')
     .action(
       action(async (context, registry, { stack }) => {
-        const deleted = await logoutRegistry(context, { registry, stack });
+        const deleted = await context.ops.logoutRegistry({ registry, stack });
         printResult(context, deleted, () => context.terminal.out(`login for ${loginTitle(deleted)} deleted\n`));
         return exitCodes.done;
       }),

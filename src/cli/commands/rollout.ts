@@ -2,8 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Changed } from '#ops/records/change.ts';
-import { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, type Undone, undoRollout } from '#ops/rollouts.ts';
-import { waitServices } from '#ops/wait/services.ts';
+import type { Undone } from '#ops/rollouts.ts';
 import { type Action, idArgument, onService, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/host-access.ts';
@@ -24,14 +23,14 @@ export function addRolloutCommands(program: Command, anyAction: Action): void {
   command('history', 'list the revisions of a service, newest first').action(action((context, service) => history(context, service)));
   command('pause', 'pause a rollout').action(
     action(async (context, service) =>
-      finish(context, await pauseRollout(context, { service }), { done: 'paused', already: 'is paused already' }),
+      finish(context, await context.ops.pauseRollout({ service }), { done: 'paused', already: 'is paused already' }),
     ),
   );
   command('resume', 'resume a paused rollout')
     .addOption(waitFlag())
     .action(
       action(async (context, service, { wait }) =>
-        finish(context, await resumeRollout(context, { service }), { done: 'resumed', already: 'is not paused' }, wait),
+        finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
       ),
     );
   command('undo', 'return to the previous revision')
@@ -43,13 +42,13 @@ export function addRolloutCommands(program: Command, anyAction: Action): void {
     .addOption(waitFlag())
     .action(
       action(async (context, service, { wait }) =>
-        finish(context, await restartService(context, { service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
+        finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
       ),
     );
 }
 
 function waitFor(context: Context, service: string, modRevision: number, timeoutMs: number): Promise<number> {
-  return showWait(context, waitServices(context, { targets: [{ service, modRevision }], timeoutMs }), timeoutMs);
+  return showWait(context, context.ops.waitServices({ targets: [{ service, modRevision }], timeoutMs }), timeoutMs);
 }
 
 /** Prints one line for each changed service, and waits for them all if `timeoutMs` is given. */
@@ -63,7 +62,7 @@ export async function finishChanges<R extends Changed>(
   printResult(context, result, () => context.terminal.out(all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join('')));
   if (timeoutMs === undefined) return exitCodes.done;
   const targets = all.map(({ id, mod_revision: modRevision }) => ({ service: id, modRevision }));
-  return showWait(context, waitServices(context, { targets, timeoutMs }), timeoutMs);
+  return showWait(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);
 }
 
 function finish(context: Context, result: Changed, texts: { done: string; already: string }, waitMs?: number): Promise<number> {
@@ -72,7 +71,7 @@ function finish(context: Context, result: Changed, texts: { done: string; alread
 
 async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
   const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-    undoRollout(context, { service, toRevision, ...consent }),
+    context.ops.undoRollout({ service, toRevision, ...consent }),
   );
   return finishChanges(context, result, describeUndone, waitMs);
 }
@@ -92,7 +91,7 @@ export function describeUndone({ changed, differences, grant, id, resumed, secre
 
 async function history(context: Context, service: string): Promise<number> {
   const { clock, output, terminal } = context;
-  printResult(context, await rolloutHistory(context, { service }), (revisions) => {
+  printResult(context, await context.ops.rolloutHistory({ service }), (revisions) => {
     const wide = output === 'wide';
     const header = ['NUMBER', 'REVISION', 'RUNS', 'RESTART', 'AGE', ...(wide ? ['DIGEST'] : []), 'NOTE'];
     const rows = revisions.map((record) => [
@@ -111,11 +110,11 @@ async function history(context: Context, service: string): Promise<number> {
 
 async function status(context: Context, service: string, waitMs?: number): Promise<number> {
   const { clock, terminal } = context;
-  const result = await rolloutStatus(context, { service });
+  const result = await context.ops.rolloutStatus({ service });
   if (waitMs !== undefined) {
     const code = await waitFor(context, service, result.mod_revision, waitMs);
     // People have already seen the last state.
-    if (printsData(context)) printResult(context, await rolloutStatus(context, { service }), () => undefined);
+    if (printsData(context)) printResult(context, await context.ops.rolloutStatus({ service }), () => undefined);
     return code;
   }
   printResult(context, result, ({ rollout, ready, desired, updated, observed, obstacle }) => {

@@ -3,7 +3,8 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { NotAttached, type OneOffInput, runOnce } from '#ops/jobs/one-off.ts';
+import type { CallerPorts } from '#ops/caller.ts';
+import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
 import { type Action, idArgument, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';
@@ -30,12 +31,10 @@ export function addRunCommand(program: Command, action: Action, { env, streams }
         const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
         const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
         const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
-        const attached = {
-          attach: 'terminal' in request ? 'terminal' : 'pipes',
-          converse: (channel: WebSocket) => converse(channel, request, streams),
-        } as const;
+        const attach = 'terminal' in request ? 'terminal' : 'pipes';
+        const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
         try {
-          return await run(context, { ...input, ...(!printsData(context) && attached) }, allowHostAccess);
+          return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
         } catch (thrown) {
           if (!(thrown instanceof NotAttached)) throw thrown;
           printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
@@ -51,11 +50,16 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
-async function run(context: Context, input: Omit<OneOffInput<WebSocket>, 'id'>, allowHostAccess: boolean): Promise<number> {
+async function run(
+  context: Context,
+  input: Omit<OneOffInput, 'id'>,
+  allowHostAccess: boolean,
+  ports?: CallerPorts<WebSocket>,
+): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
   const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
-    follow(runOnce(context, { ...input, ...consent, id }), (event) => {
+    follow(context.ops.runOnce({ ...input, ...consent, id }, ports), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });
       else if (event.type !== 'instance') printer.print(event);

@@ -1,8 +1,6 @@
 // scale SERVICE=REPLICAS…: changes the number of instances of services.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { idOf } from '#ops/records/kinds.ts';
-import { completeName } from '#ops/records/short-names.ts';
-import { scaleServices } from '#ops/scale.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import { finishChanges } from './rollout.ts';
 
@@ -14,9 +12,9 @@ export function addScaleCommand(program: Command, action: Action): void {
     .addOption(waitFlag())
     .action(
       action(async (context, requests, { wait }) => {
-        const named = requests.map(async ([name, count]) => [await completeName(context, { name }), count] as const);
+        const named = requests.map(async ([name, count]) => [await context.ops.completeName({ name }), count] as const);
         const replicas = Object.fromEntries(await Promise.all(named));
-        const results = await scaleServices(context, { replicas });
+        const results = await context.ops.scaleServices({ replicas });
         for (const { id, note } of results) if (note) context.terminal.err(`service/${id}: ${note}\n`);
         return finishChanges(context, results, ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`, wait);
       }),

@@ -4,16 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { largestSecretBytes, parseSecretId, type SecretContent, type SecretName, secretTitle, stackOfScope } from '#model/secrets.ts';
-import {
-  deleteSecret,
-  type Effect,
-  type ListedVersion,
-  listSecrets,
-  readPublicKey,
-  secretHistory,
-  setSecret,
-  showSecret,
-} from '#ops/secrets/secrets.ts';
+import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
 import { encryptContent } from '#store/secrets/age.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -55,24 +46,24 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
     .option('--stack <stack>', 'only those of this stack')
     .action(
       action(async (context, { stack }) =>
-        printVersions(context, await listSecrets(context, { stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
+        printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
       ),
     );
   command('show', 'print the value of a secret; the audit records it')
     .argument('[version]', 'a version from secret history')
     .action(
       action(async (context, name, version, { stack }) => {
-        const found = await showSecret(context, { name, stack, version });
+        const found = await context.ops.showSecret({ name, stack, version });
         printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
         return exitCodes.done;
       }),
     );
   command('history', 'list the versions of a secret, the current one first').action(
-    action(async (context, name, { stack }) => printVersions(context, await secretHistory(context, { name, stack }), [], () => [])),
+    action(async (context, name, { stack }) => printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => [])),
   );
   command('delete', 'delete a secret with all its versions; refused while a service uses it').action(
     action(async (context, name, { stack }) => {
-      printDeleted(context, await deleteSecret(context, { name, stack }));
+      printDeleted(context, await context.ops.deleteSecret({ name, stack }));
       return exitCodes.done;
     }),
   );
@@ -81,7 +72,7 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
     .description("print the cluster's public key, a recipient for age")
     .action(
       action(async (context) => {
-        printResult(context, await readPublicKey(context), ({ public_key: key }) => context.terminal.out(`${key}\n`));
+        printResult(context, await context.ops.readPublicKey(), ({ public_key: key }) => context.terminal.out(`${key}\n`));
         return exitCodes.done;
       }),
     );
@@ -106,7 +97,7 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
         action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
           const { value } = await readContent(context, host, { ...source, args, name, stack });
           const written = await withConsent(context, { allowHostAccess }, (consent) =>
-            setSecret(context, { name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
+            context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
           );
           const lines = written.flatMap((one) =>
             one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
@@ -123,7 +114,7 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
       const largest = largestSecretBytes - 1024;
       if (content.value.length > largest)
         throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
-      const encrypted = await encryptContent(content, (await readPublicKey(context)).public_key);
+      const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
       const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
       printResult(context, document, () => context.terminal.out(`---\n${renderData('yaml', document)}`));
       return exitCodes.done;

@@ -1,7 +1,6 @@
 // stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { restartStack, rollbackStack, selectServices, stackVariables, startStack, stopStack } from '#ops/stacks/control.ts';
 import type { MessageEvent } from '#ops/stacks/events.ts';
 import { escapeInvisible } from '#plan/access/describe-access.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
@@ -13,9 +12,9 @@ import { logOptions, logs } from './logs/index.ts';
 import { describeUndone, finishChanges } from './rollout.ts';
 
 const verbs = [
-  ['stop', 'stop the services of a stack; their records and data stay', stopStack, 'stopping', 'is stopped already'],
-  ['start', 'start the stopped services of a stack', startStack, 'starting', 'is not stopped'],
-  ['restart', 'replace the instances of a stack', restartStack, 'restarting', 'was restarted meanwhile'],
+  ['stop', 'stop the services of a stack; their records and data stay', 'stopStack', 'stopping', 'is stopped already'],
+  ['start', 'start the stopped services of a stack', 'startStack', 'starting', 'is not stopped'],
+  ['restart', 'replace the instances of a stack', 'restartStack', 'restarting', 'was restarted meanwhile'],
 ] as const;
 
 /** Adds these commands below `stack`. */
@@ -27,7 +26,7 @@ export function addStackControl(stacks: Command, action: Action): void {
       .addOption(waitFlag())
       .action(
         action(async (context, stack, services, { wait }) => {
-          const results = await shown(context, operation(context, { stack, services }));
+          const results = await shown(context, context.ops[operation]({ stack, services }));
           return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
         }),
       );
@@ -39,14 +38,14 @@ export function addStackControl(stacks: Command, action: Action): void {
     .action(
       action(async (context, stack, { wait, ...flags }) => {
         const results = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-          shown(context, rollbackStack(context, { stack, ...consent })),
+          shown(context, context.ops.rollbackStack({ stack, ...consent })),
         );
         return finishChanges(context, results, describeUndone, wait);
       }),
     );
   logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time')).action(
     action(async (context, stack, services, options) => {
-      const subjects = (await shown(context, selectServices(context, { stack, services }))).map(({ name }) => `service/${name}`);
+      const subjects = (await shown(context, context.ops.selectServices({ stack, services }))).map(({ name }) => `service/${name}`);
       return logs(context, subjects, options);
     }),
   );
@@ -55,7 +54,7 @@ export function addStackControl(stacks: Command, action: Action): void {
     .description('print the variables of a stack with their values; needs the role deployer, and is audited')
     .action(
       action(async (context, stack, services) => {
-        printResult(context, await shown(context, stackVariables(context, { stack, services })), (found) => {
+        printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
           const lines = found.flatMap(({ service, variables }) => [
             `# ${service}`,
             ...Object.entries(variables).map((one) => one.join('=')),

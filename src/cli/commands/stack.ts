@@ -1,11 +1,8 @@
 // stack deploy|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { ImagesContext } from '#ops/agents/images.ts';
-import { deleteStack } from '#ops/stacks/delete.ts';
+import type { CallerPorts } from '#ops/caller.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
-import type { StackContext } from '#ops/stacks/directories.ts';
-import { listStacks, stackStatus } from '#ops/stacks/list.ts';
 import { isDone } from '#ops/stacks/state.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -45,12 +42,12 @@ export function addStackCommands(program: Command, action: Action, env: Environm
       action(async (context, stack, { allowHostAccess, build, dryRun, laterRevisions, prune, wait, ...flags }) => {
         const { collectBundle } = await import('#cli/compose-bundle.ts');
         const { localDirectories } = await import('#cli/local-directories.ts');
-        const local = { ...context, directories: localDirectories(env) };
+        const directories = localDirectories(env);
         return withLocalDocker(env, context.signal, async (docker) => {
           const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
           const input = { stack, prune, laterRevisions, bundle };
-          if (dryRun) return preview(local, input);
-          return deploy({ ...local, findImage: docker.find }, input, { allowHostAccess, laterRevisions }, wait);
+          if (dryRun) return preview(context, input, { directories });
+          return deploy(context, input, { directories, findImage: docker.find }, { allowHostAccess, laterRevisions, timeoutMs: wait });
         });
       }),
     );
@@ -78,7 +75,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .action(
       action(async (context, stack, { force, wait }) => {
         const { terminal } = progressContext(context);
-        const records = await follow(deleteStack(context, { stack, force }), (event) => printStackEvent(terminal, event));
+        const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
         printResult(context, records, () => undefined);
         return finishDeletion(
           context,
@@ -89,10 +86,9 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     );
 }
 
-async function preview(context: Context & StackContext, input: DeployInput): Promise<number> {
-  const { diffStack } = await import('#ops/stacks/deploy.ts');
+async function preview(context: Context, input: DeployInput, ports: CallerPorts<unknown>): Promise<number> {
   const { terminal } = progressContext(context);
-  const result = await followCompose(terminal, diffStack(context, input));
+  const result = await followCompose(terminal, context.ops.diffStack(input, ports));
   if (!result) return exitCodes.invalid;
   printPreview(context, result, servicesIn(result.changes));
   for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
@@ -100,24 +96,23 @@ async function preview(context: Context & StackContext, input: DeployInput): Pro
 }
 
 async function deploy(
-  context: Context & ImagesContext & StackContext,
+  context: Context,
   input: DeployInput,
-  flags: GrantFlags,
-  timeoutMs?: number,
+  ports: CallerPorts<unknown>,
+  { timeoutMs, ...flags }: GrantFlags & { timeoutMs: number | undefined },
 ): Promise<number> {
-  const { deployStack, waitDeployed } = await import('#ops/stacks/deploy.ts');
   const shown = progressContext(context);
   const deployed = await withConsent(context, flags, (consent) =>
-    followCompose(shown.terminal, deployStack(context, { ...input, ...consent }), consent.confirmed !== undefined),
+    followCompose(shown.terminal, context.ops.deployStack({ ...input, ...consent }, ports), consent.confirmed !== undefined),
   );
   if (!deployed) return exitCodes.invalid;
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed);
   if (code !== exitCodes.done || timeoutMs === undefined) return code;
-  const ended = await showWait(context, waitDeployed(context, { deployed, timeoutMs }), timeoutMs);
+  const ended = await showWait(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
-  const states = await follow(stackStatus(context, { stack: input.stack }), () => undefined).catch(() => []);
+  const states = await follow(context.ops.stackStatus({ stack: input.stack }), () => undefined).catch(() => []);
   printPublished(shown.terminal, states);
   if (ended === exitCodes.done) return ended;
   for (const { service } of states.filter((one) => !isDone(one))) await printFailedOutput(shown, service);
@@ -135,7 +130,7 @@ const toneOf = {
 
 async function list(context: Context): Promise<number> {
   const { terminal } = context;
-  printResult(context, await listStacks(context), (stacks) => {
+  printResult(context, await context.ops.listStacks(), (stacks) => {
     const rows = stacks.map(({ ready, services, stack, state }): Cell[] => [
       { text: stack },
       { text: `${ready}/${services}` },
@@ -148,7 +143,7 @@ async function list(context: Context): Promise<number> {
 
 async function status(context: Context, stack: string): Promise<number> {
   const { terminal } = context;
-  printResult(context, await follow(stackStatus(context, { stack }), (event) => printStackEvent(terminal, event)), (states) => {
+  printResult(context, await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(terminal, event)), (states) => {
     const rows = states.map(({ desired, image, ready, reason = '', service, state }): Cell[] => [
       { text: service },
       { text: state, tone: toneOf[state] },

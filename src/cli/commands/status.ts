@@ -5,8 +5,6 @@ import { exitCodes } from '#model/errors.ts';
 import { formatVersion } from '#model/format.ts';
 import type { Kind } from '#model/kinds.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
-import { listRecords } from '#ops/records/get.ts';
-import { clusterStatus } from '#ops/status.ts';
 import type { ClusterStatus } from '#plan/why/status.ts';
 import { version } from '#platform/version.ts';
 import type { Action } from '#cli/command.ts';
@@ -25,7 +23,7 @@ export function addStatusCommand(program: Command, action: Action): void {
 }
 
 async function status(context: Context): Promise<number> {
-  const result = await clusterStatus(context);
+  const result = await context.ops.clusterStatus();
   await printResult(context, result, () => printStatus(context, result));
   // A mistyped name looks like an empty cluster: returns a failure.
   return result.meta === 'missing' ? exitCodes.failed : exitCodes.done;
@@ -49,7 +47,7 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   const kinds: Kind[] = wide ? ['node', 'service', 'instance'] : ['node', 'service'];
   const tables = await Promise.all(
     kinds.map(async (kind) => {
-      const records = await listRecords(context, { kind });
+      const records = await context.ops.listRecords({ kind });
       return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide)}`;
     }),
   );

@@ -1,7 +1,6 @@
 // tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { listHostCertificates, readInternalRoot } from '#ops/tls.ts';
 import type { HostCertificate } from '#plan/why/https.ts';
 import type { Action } from '#cli/command.ts';
 import { untilOf } from '#cli/output/columns.ts';
@@ -16,7 +15,7 @@ export function addTlsCommands(program: Command, action: Action): void {
     .action(
       action(async (context) => {
         const { clock, terminal } = context;
-        printResult(context, await listHostCertificates(context), (rows) => {
+        printResult(context, await context.ops.listHostCertificates(), (rows) => {
           const cells = rows.map((row) => cellsOf(row, clock.now()));
           terminal.out(renderTable(['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'], cells, terminal.colour));
         });
@@ -28,7 +27,7 @@ export function addTlsCommands(program: Command, action: Action): void {
     .description('print the root certificate for routes with tls: internal')
     .action(
       action(async (context) => {
-        printResult(context, await readInternalRoot(context), ({ root_pem: pem }) => context.terminal.out(pem));
+        printResult(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => context.terminal.out(pem));
         return exitCodes.done;
       }),
     );

@@ -2,10 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { bytesText } from '#model/bytes.ts';
 import { exitCodes } from '#model/errors.ts';
-import { deleteVolume } from '#ops/agents/volumes/delete.ts';
-import { listVolumes, showVolume, type VolumeEvent } from '#ops/agents/volumes/read.ts';
-import { bindVolume } from '#ops/records/bind-volume.ts';
-import { releaseVolumes } from '#ops/records/release-volumes.ts';
+import type { VolumeEvent } from '#ops/agents/volumes/read.ts';
 import type { VolumeRow } from '#plan/volumes/rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -19,13 +16,13 @@ export function addVolumeCommands(program: Command, action: Action): void {
   volume
     .command('list')
     .description('list the volumes of all nodes')
-    .action(action((context) => print(context, listVolumes(context), (rows) => tableOf(rows, context.terminal.colour))));
+    .action(action((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context.terminal.colour))));
   volume
     .command('show <name>')
     .description('show where a volume has data, and what uses it')
     .action(
       action((context, name) =>
-        print(context, showVolume(context, { name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
+        print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
       ),
     );
   volume
@@ -33,7 +30,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
     .action(
       action(async (context, slot, node) => {
-        printResult(context, await bindVolume(context, { slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
+        printResult(context, await context.ops.bindVolume({ slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
         return exitCodes.done;
       }),
     );
@@ -42,7 +39,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .description('let the next instance of each SERVICE/SLOT start on any node, without its data; the data stays')
     .action(
       action(async (context, slots) => {
-        const released = await releaseVolumes(context, { slots });
+        const released = await context.ops.releaseVolumes({ slots });
         printDeleted(context, released);
         return exitCodeOf(released);
       }),
@@ -54,7 +51,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .option('--force', 'confirm that the data is deleted for good', false)
     .action(
       action(async (context, name, { force, node }) => {
-        printResult(context, await deleteVolume(context, { name, node, force }), (deleted) => {
+        printResult(context, await context.ops.deleteVolume({ name, node, force }), (deleted) => {
           for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
         });
         return exitCodes.done;

@@ -4,7 +4,7 @@ import { exitCodes } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/records/kinds.ts';
-import { type RecordChange, watchRecords } from '#ops/records/watch.ts';
+import type { RecordChange } from '#ops/records/watch.ts';
 import { type Action, splitKind } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { tableOf } from '#cli/output/columns.ts';
@@ -34,7 +34,7 @@ async function watch(context: Context, selection: Selection): Promise<number> {
     );
   };
   // A row shows the status too; a document does not, and would be repeated unchanged.
-  const changes = watchRecords(context, { ...selection, withStatus: !printsData(context) });
+  const changes = context.ops.watchRecords({ ...selection, withStatus: !printsData(context) });
   await follow(changes, (event) => (event.type === 'store' ? printStoreEvent(context, event) : printEvent(context, event, printRow)));
   return exitCodes.done;
 }

@@ -5,10 +5,7 @@ import { exitCodes } from '#model/errors.ts';
 import type { Event, ServiceInstance } from '#model/generated.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
-import { listRecords } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
-import { completeName } from '#ops/records/short-names.ts';
-import { explainSubject } from '#ops/why.ts';
 import type { Explanation, Obstacle, Step } from '#plan/why/parts.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
@@ -22,11 +19,11 @@ export function addWhyCommand(program: Command, action: Action): void {
   program
     .command('why <subject...>')
     .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
-    .action(action(async (context, words) => why(context, await completeName(context, { name: words.join('/'), orNode: true }))));
+    .action(action(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true }))));
 }
 
 async function why(context: Context, subject: string): Promise<number> {
-  await printResult(context, await explainSubject(context, { subject }), async (explanation) => {
+  await printResult(context, await context.ops.explainSubject({ subject }), async (explanation) => {
     context.terminal.out(textOf(context, explanation));
     await printLastOutput(context, await failedInstances(context, explanation));
   });
@@ -36,7 +33,7 @@ async function why(context: Context, subject: string): Promise<number> {
 async function failedInstances(context: Context, { kind, id }: Explanation): Promise<ServiceInstance[]> {
   if (kind !== 'service' && kind !== 'instance') return [];
   // The explanation is complete without their output.
-  const instances = await listRecords(context, { kind: 'instance', ids: [`instance/${id}`] }).catch(() => []);
+  const instances = await context.ops.listRecords({ kind: 'instance', ids: [`instance/${id}`] }).catch(() => []);
   return instances.flatMap(({ valid, record }) => (valid ? [recordOfDocument('instance', record)] : [])).filter(hasFailed);
 }
 

@@ -2,7 +2,7 @@
 import { calledProtocolOf } from '#model/defaults.ts';
 import { parseKey } from '#model/keys.ts';
 import type { Kind, RecordByKind } from '#model/kinds.ts';
-import { type ListedRecord, listRecords } from '#ops/records/get.ts';
+import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/records/read.ts';
 import type { Context, Terminal } from '#cli/context.ts';
 import { type TableRecord, tableOf, type View } from './columns.ts';
@@ -27,7 +27,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
 
 /** Renders records as a table; lists the other kinds that it shows. */
 export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean): Promise<string> {
-  const others = await Promise.all((shownKinds[kind] ?? []).map((other) => listRecords(context, { kind: other })));
+  const others = await Promise.all((shownKinds[kind] ?? []).map((other) => context.ops.listRecords({ kind: other })));
   const { header, rows } = tableOf(kind, records, viewOf(context.clock.now(), others.flat()), wide);
   return renderTable(header, rows, context.terminal.colour);
 }

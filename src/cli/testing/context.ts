@@ -1,20 +1,22 @@
-// A Context with a simulated store, for tests of commands.
+// A context with a simulated store, for tests of commands.
 import { Readable, Writable } from 'node:stream';
+import * as operations from '#ops/index.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { opContext, type TestOpContext } from '#ops/testing/context.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
+import { directOperations } from '#cli/operations.ts';
 import { execute } from '#cli/program.ts';
 
-export interface TestContext extends Context, TestOpContext {
+export interface TestContext extends DirectContext, TestOpContext {
   clock: TestOpContext['clock'];
   printed: { out: string; err: string };
 }
 
 /** A cluster `demo` without records. `printed` has the output. */
-export function testContext(options: Partial<Context> = {}): TestContext {
+export function testContext(options: Partial<DirectContext> = {}): TestContext {
   const cluster = opContext();
   const printed = { out: '', err: '' };
-  return {
+  const context: Omit<TestContext, 'ops'> = {
     ...cluster,
     endpoints: ['memory'],
     connection: { endpoints: ['memory'] },
@@ -37,16 +39,17 @@ export function testContext(options: Partial<Context> = {}): TestContext {
     clock: cluster.clock,
     printed,
   };
+  return { ...context, ops: directOperations(operations, context) };
 }
 
 /** Runs a command line on the context, which stays open. Returns the exit code, and throws the command's errors. */
-export function ctl(context: Context, ...args: string[]): Promise<number> {
+export function ctl(context: DirectContext, ...args: string[]): Promise<number> {
   return ctlWith(context, {}, ...args);
 }
 
 /** As `ctl`, with variables of the environment and a text on stdin. */
 export function ctlWith(
-  context: Context,
+  context: DirectContext,
   { env = {}, input = '' }: { env?: Record<string, string>; input?: string | Buffer },
   ...args: string[]
 ): Promise<number> {
@@ -76,6 +79,12 @@ export function ctlWith(
       },
     });
   return execute(host, ({ output = context.output }) =>
-    Promise.resolve({ ...context, output, store: keptOpen(context.store), audit: keptOpen(context.audit) }),
+    Promise.resolve({
+      ...context,
+      ops: directOperations(operations, context),
+      output,
+      store: keptOpen(context.store),
+      audit: keptOpen(context.audit),
+    }),
   );
 }

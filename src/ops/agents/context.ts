@@ -48,6 +48,14 @@ export interface AgentsContext<Channel = unknown> extends OpContext {
   openAgents: () => Promise<Agents<Channel>>;
 }
 
+/** The requests whose bytes a person's program carries itself: terminals and tunnels. */
+export type Channels<Channel> = Pick<Agents<Channel>, 'checkTunnel' | 'openTunnel' | 'openDebug' | 'close'>;
+
+export interface ChannelsContext<Channel> {
+  openAgents: () => Promise<Channels<Channel>>;
+  signal: AbortSignal;
+}
+
 /** A node whose agent gave no usable answer. The operation continues without it. */
 export interface Unanswered {
   node_id: string;
@@ -58,7 +66,10 @@ export interface Unanswered {
 export type UnansweredEvent = { type: 'unanswered' } & Unanswered;
 
 /** Opens the agents while `use` runs. */
-export async function withAgents<Channel, R>(context: AgentsContext<Channel>, use: (agents: Agents<Channel>) => Promise<R>): Promise<R> {
+export async function withAgents<A extends Pick<Agents, 'close'>, R>(
+  context: { openAgents: () => Promise<A> },
+  use: (agents: A) => Promise<R>,
+): Promise<R> {
   const agents = await context.openAgents();
   try {
     return await use(agents);

@@ -4,7 +4,7 @@ import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
 import { findRecords } from '#ops/records/read.ts';
-import { type AgentsContext, type PlacedInstance, withAgents } from './context.ts';
+import { type ChannelsContext, type PlacedInstance, withAgents } from './context.ts';
 
 /** `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument` if there are several. */
 export async function findDebugInstance(context: OpContext, { subject }: { subject: string }): Promise<PlacedInstance> {
@@ -36,7 +36,7 @@ export async function findRunningInstances(
 
 /** Keeps the person's access while `use` runs. Throws `not_found` if the app does not run, and the errors of `Agents`. */
 export function withDebugChannel<Channel, R>(
-  context: AgentsContext<Channel>,
+  context: ChannelsContext<Channel>,
   instance: PlacedInstance,
   use: (channel: Channel) => Promise<R>,
 ): Promise<R> {

@@ -18,6 +18,11 @@ import { known } from './known.ts';
 /** What a caller has read on its own machine. */
 export type LocalFacts = Pick<DoctorFacts, 'agent' | 'authorities'> & Pick<StoreFacts, 'isOwn'>;
 
+export interface DoctorContext extends OpContext {
+  local?: LocalFacts;
+  fetchRoute?: FetchRoute;
+}
+
 const noMachine: LocalFacts = {
   agent: { unknown: 'the files of nodes can be read only there', next: 'run photoncloud-ctl doctor on the nodes too' },
   isOwn: false,
@@ -29,7 +34,7 @@ const noMachine: LocalFacts = {
  * Throws `invalid_argument` for an unknown topic; an error of the store becomes a finding.
  */
 export async function diagnoseCluster(
-  context: OpContext & { local?: LocalFacts; fetchRoute?: FetchRoute },
+  context: DoctorContext,
   { topics: requested = [] }: { topics?: readonly Topic[] },
 ): Promise<Finding[]> {
   const unknown = requested.find((topic) => !topics.includes(topic));

@@ -39,8 +39,12 @@ export class NotAttached extends PhotonError {
   }
 }
 
-/** With `attach`, `converse` speaks `src/api/debug-protocol.ts`, and returns the exit code. */
-export type OneOffInput<Channel> = OneOff & Consent & { service: string; converse?: (channel: Channel) => Promise<number | undefined> };
+export type OneOffInput = OneOff & Consent & { service: string };
+
+export interface OneOffContext<Channel> extends AgentsContext<Channel> {
+  /** For `attach`: speaks `src/api/debug-protocol.ts`, and returns the exit code. */
+  converse?: (channel: Channel) => Promise<number | undefined>;
+}
 
 /** Most reasons to wait end by themselves within this time. */
 const quietMs = 5000;
@@ -51,8 +55,8 @@ const connectAgainMs = { step: 100, most: 1000 };
  * deleted. Throws `not_found`, `invalid_*`, `conflict`, `NotAttached`, and `GrantNeeded` if the service has access to its machine.
  */
 export async function* runOnce<Channel>(
-  context: AgentsContext<Channel>,
-  input: OneOffInput<Channel>,
+  context: OneOffContext<Channel>,
+  input: OneOffInput,
 ): AsyncGenerator<OneOffEvent, JobRun | number | undefined> {
   const { record: service } = await readValid(context, 'service', [input.service]);
   const agents = input.attach && service.run && (await openAsOperator(context, service.run));
@@ -65,7 +69,7 @@ export async function* runOnce<Channel>(
       const { run } = await createRun(context, job);
       if (!agents) return yield* followRun(context, run);
       const channel = yield* connect(context, agents, run);
-      return channel === undefined ? yield* untilEnded(context, run) : await input.converse?.(channel);
+      return channel === undefined ? yield* untilEnded(context, run) : await context.converse?.(channel);
     } finally {
       yield* deleteRecords(context, changes);
     }

@@ -1,18 +1,12 @@
 // Reads the variables that a deployment has put into a secret.
 import type { Run, SecretUse } from '#model/generated.ts';
-import { listedVariables, scopeOf } from '#model/secrets.ts';
-import { type SecretsContext, withSecrets } from './context.ts';
+import { listedVariables } from '#model/secrets.ts';
 
-/** The run spec with the values of `variables` in place of their fingerprints. Audited. Throws as `Secrets.read` and `listedVariables`. */
-export async function revealVariables(context: SecretsContext, run: Run, stack: string | undefined): Promise<Run> {
-  const { secrets: uses = [] } = run;
-  if (!uses.some(({ variables }) => variables)) return run;
-  return withSecrets(context, async (port) => {
-    const secrets: SecretUse[] = [];
-    for (const use of uses) {
-      const found = use.variables && (await port.read({ scope: scopeOf(stack), name: use.name }, use.version));
-      secrets.push(found ? { ...use, variables: Object.fromEntries(listedVariables(use, found.value)) } : use);
-    }
-    return { ...run, secrets };
-  });
+/** The run spec with the values of `variables` in place of their fingerprints. Throws as `read` and `listedVariables`. */
+export async function revealVariables(run: Run, read: (use: SecretUse) => Promise<Buffer>): Promise<Run> {
+  if (!run.secrets) return run;
+  const secrets: SecretUse[] = [];
+  for (const use of run.secrets)
+    secrets.push(use.variables ? { ...use, variables: Object.fromEntries(listedVariables(use, await read(use))) } : use);
+  return { ...run, secrets };
 }

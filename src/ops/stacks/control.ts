@@ -11,6 +11,7 @@ import { type Changed, changeRecord } from '#ops/records/change.ts';
 import { entryOf } from '#ops/records/read.ts';
 import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/rollouts.ts';
 import type { SecretsContext } from '#ops/secrets/context.ts';
+import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { checkVersions, readVersions } from '#ops/secrets/versions.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
@@ -47,7 +48,9 @@ export async function* stackVariables(
 ): AsyncGenerator<MessageEvent, { service: string; variables: Record<string, string> }[]> {
   const services = yield* selectServices(context, part);
   return await inOrder(services, async ({ name, run = {}, stack }) => {
-    const { env = {}, secrets = [] } = await revealVariables(context, run, stack);
+    const { env = {}, secrets = [] } = await revealVariables(run, async (use) =>
+      Buffer.from((await showSecret(context, { name: use.name, stack, version: use.version })).value, 'base64'),
+    );
     const all = [env, ...secrets.map(({ variables = {} }) => variables)];
     return { service: name, variables: Object.fromEntries(all.flatMap((one) => Object.entries(one))) };
   });

@@ -1,6 +1,6 @@
 // Converts a bundle of compose files to records.
-import { checkBundle, type ComposeBundle, imagesOf, inputOf, isRefused } from '#compose/bundle.ts';
-import { type ComposeInput, type Conversion, convertCompose } from '#compose/convert.ts';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import type { ComposeInput, Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -32,6 +32,9 @@ export async function* convertRecords(
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
+  // Loaded on demand: the schema of compose files is large.
+  const { checkBundle, imagesOf, inputOf, isRefused } = await import('#compose/bundle.ts');
+  const { convertCompose } = await import('#compose/convert.ts');
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
   const input = {
@@ -42,7 +45,7 @@ export async function* convertRecords(
     ...(stack !== undefined && { stack }),
   };
   const first = convertCompose(input);
-  const imageVolumes = volumesByImage(bundle, first, running);
+  const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
   const places = place && !isRefused(first) && { places: yield* place(first) };
   const result = convertCompose({ ...input, imageVolumes, ...places });
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
@@ -53,13 +56,13 @@ export async function* convertRecords(
   return { ...result, services };
 }
 
-function volumesByImage(bundle: ComposeBundle, converted: Conversion, running: readonly Service[]): Map<string, ImageVolumes> {
+function volumesByImage(bundle: ComposeBundle, images: readonly string[], running: readonly Service[]): Map<string, ImageVolumes> {
   const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
   const of = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
     keptBy,
   });
-  return new Map(imagesOf(converted).map((image) => [image, of(image)]));
+  return new Map(images.map((image) => [image, of(image)]));
 }
 
 /** Throws `invalid_argument`. */

@@ -2,8 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes } from '#model/errors.ts';
-import { type AuditFault, type AuditFilter, listAudit, verifyAudit } from '#ops/audit/read.ts';
-import { listRecords } from '#ops/records/get.ts';
+import type { AuditFault, AuditFilter } from '#ops/audit/read.ts';
 import { type Action, positiveNumber } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -29,8 +28,8 @@ export function addAuditCommands(program: Command, action: Action): void {
 }
 
 async function list(context: Context, filter: AuditFilter): Promise<number> {
-  await printResult(context, await listAudit(context, filter), async (documents) => {
-    const hidden = documents.length === 0 ? (await listRecords(context, { kind: 'audit-record' })).length : 0;
+  await printResult(context, await context.ops.listAudit(filter), async (documents) => {
+    const hidden = documents.length === 0 ? (await context.ops.listRecords({ kind: 'audit-record' })).length : 0;
     if (hidden > 0) context.terminal.err(`none of ${count(hidden, 'record')} matches the filters\n`);
     else await printDocuments(context, 'audit-record', documents);
   });
@@ -39,7 +38,7 @@ async function list(context: Context, filter: AuditFilter): Promise<number> {
 
 async function verify(context: Context): Promise<number> {
   const { terminal } = context;
-  const result = await verifyAudit(context);
+  const result = await context.ops.verifyAudit();
   printResult(context, result, ({ intact, chains, records, findings }) => {
     const summary = `${count(records, 'record')} in ${count(chains, 'chain')}`;
     if (chains === 0) return terminal.out('there are no audit records: none was written yet, or all were removed\n');

@@ -12,7 +12,7 @@ import { type Authorities, createAuthorities, listGenerations, loadAuthorities, 
 import { type GenerationFacts, generationFacts } from '#pki/ca/authority-record.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { readCertificate } from '#pki/x509/certificate.ts';
-import type { Context } from '#cli/context.ts';
+import type { Context, DirectContext } from '#cli/context.ts';
 
 export interface CaOptions {
   caDir: string;
@@ -74,7 +74,7 @@ const isUnsure = (thrown: unknown): boolean => thrown instanceof PhotonError && 
 
 /** As `recordGeneration`, with the first master key. A cluster that has lost only its CA keeps the one that it has. */
 export function recordFirstKeys<T>(
-  { clusterId, store }: Context,
+  { clusterId, store }: DirectContext,
   { caDir, passphrase }: CaOptions,
   generation: Generation,
   write: (facts: FirstKeys) => Promise<T>,

@@ -1,28 +1,20 @@
 // cert init, cert rotate-ca: creates the keys of a CA in the CA directory, and has them recorded in the cluster.
 // Guarantees: keys and PEM data never reach the store or the terminal.
 import { exitCodes } from '#model/errors.ts';
-import {
-  addFirstCa,
-  advanceCaRotation,
-  type CaStatus,
-  caRotationStatus,
-  checkCaRotation,
-  checkNoCa,
-  startCaRotation,
-} from '#ops/certificates/ca.ts';
+import type { CaStatus } from '#ops/certificates/ca.ts';
 import { listGenerations } from '#pki/ca/authority.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import type { Context } from '#cli/context.ts';
+import type { Context, DirectContext } from '#cli/context.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#cli/output/table.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys, recordGeneration } from './ca-generation.ts';
 
 /** Creates the first CA of a cluster. */
-export async function initCa(context: Context, options: CaOptions): Promise<number> {
-  await checkNoCa(context);
+export async function initCa(context: DirectContext, options: CaOptions): Promise<number> {
+  await context.ops.checkNoCa();
   const generation = await nextGeneration(context, options, []);
-  const recorded = await recordFirstKeys(context, options, generation, (facts) => addFirstCa(context, facts));
+  const recorded = await recordFirstKeys(context, options, generation, (facts) => context.ops.addFirstCa(facts));
   printResult(context, generationFields(generation), () => {
     context.terminal.out(`CA of cluster ${context.clusterId} created\n`);
     printGeneration(context, generation);
@@ -35,9 +27,9 @@ export async function initCa(context: Context, options: CaOptions): Promise<numb
 export async function rotateCa(context: Context, options: CaOptions): Promise<number> {
   const { terminal } = context;
   const caIds = await listGenerations(options.caDir).catch(() => []);
-  const known = await checkCaRotation(context, { directory: options.caDir, caIds });
+  const known = await context.ops.checkCaRotation({ directory: options.caDir, caIds });
   const generation = await nextGeneration(context, options, known);
-  await recordGeneration(generation, (facts) => startCaRotation(context, facts));
+  await recordGeneration(generation, (facts) => context.ops.startCaRotation(facts));
   printResult(context, generationFields(generation), () => {
     terminal.out(`the next CA is published; it signs once every node trusts it\n`);
     printGeneration(context, generation);
@@ -49,14 +41,14 @@ export async function rotateCa(context: Context, options: CaOptions): Promise<nu
 
 /** Takes the next step without waiting for lost nodes. Returns 1 if live nodes are not ready yet. */
 export async function finishRotation(context: Context): Promise<number> {
-  const result = await advanceCaRotation(context);
+  const result = await context.ops.advanceCaRotation();
   printResult(context, result, (status) => printRotation(context, status));
   return result.blocked ? exitCodes.failed : exitCodes.done;
 }
 
 /** Prints the signing CA, or what its rotation waits for. */
 export async function showRotation(context: Context): Promise<number> {
-  printResult(context, await caRotationStatus(context), (status) => printRotation(context, status));
+  printResult(context, await context.ops.caRotationStatus(), (status) => printRotation(context, status));
   return exitCodes.done;
 }
 

@@ -2,9 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { type CertificateFilter, findCertificates, listCertificates } from '#ops/certificates/inventory.ts';
-import { type CertificateSelector, type CertificatesChanged, renewCertificates, revokeCertificates } from '#ops/certificates/revoke.ts';
-import { verifyCertificate } from '#ops/certificates/verify.ts';
+import type { CertificateFilter } from '#ops/certificates/inventory.ts';
+import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
 import type { WarningEvent } from '#ops/stream.ts';
 import type { InventoryEntry } from '#plan/security/certificate-inventory.ts';
 import type { Context } from '#cli/context.ts';
@@ -19,7 +18,7 @@ function resultOf<R>(context: Context, operation: AsyncGenerator<WarningEvent, R
 /** Prints a table of the current certificates. */
 export async function list(context: Context, filter: CertificateFilter): Promise<number> {
   const { clock, terminal } = context;
-  printResult(context, await resultOf(context, listCertificates(context, filter)), (rows) => {
+  printResult(context, await resultOf(context, context.ops.listCertificates(filter)), (rows) => {
     if (rows.length === 0) return terminal.err('no certificates found\n');
     const cells = rows.map((one): Cell[] => [
       { text: one.holder },
@@ -37,7 +36,7 @@ export async function list(context: Context, filter: CertificateFilter): Promise
 /** Prints all details of the matching certificates. */
 export async function show(context: Context, name: string): Promise<number> {
   const { clock, terminal } = context;
-  printResult(context, await resultOf(context, findCertificates(context, { name })), (found) =>
+  printResult(context, await resultOf(context, context.ops.findCertificates({ name })), (found) =>
     terminal.out(found.map((one) => describeCertificate(one, clock.now())).join('\n')),
   );
   return exitCodes.done;
@@ -65,13 +64,13 @@ function describeCertificate(one: InventoryEntry, nowMs: number): string {
 
 /** Revokes certificates, and prints their number. */
 export async function revoke(context: Context, input: CertificateSelector & { reason: string; reissue: boolean }): Promise<number> {
-  const result = await resultOf(context, revokeCertificates(context, input));
+  const result = await resultOf(context, context.ops.revokeCertificates(input));
   return printChanged(context, result, input.reissue ? 'their owners get new ones' : 'their owners get no new ones');
 }
 
 /** Renews certificates, and prints their number. */
 export async function renew(context: Context, input: Omit<CertificateSelector, 'fingerprint'>): Promise<number> {
-  const result = await resultOf(context, renewCertificates(context, input));
+  const result = await resultOf(context, context.ops.renewCertificates(input));
   const effect =
     result.revoked_from === undefined
       ? 'the old ones stay revoked, and their owners get new ones again'
@@ -90,7 +89,7 @@ function printChanged(context: Context, result: CertificatesChanged, effect: str
 export async function verify(context: Context, file: string, rootsFile: string | undefined): Promise<number> {
   const { out, colour } = context.terminal;
   const input = { certificate: await readPemFile(file), roots: rootsFile === undefined ? undefined : await readPemFile(rootsFile) };
-  const result = await resultOf(context, verifyCertificate(context, input));
+  const result = await resultOf(context, context.ops.verifyCertificate(input));
   printResult(context, result, (verdict) => {
     if (verdict.accepted) out(`${paint('accepted', 'good', colour)}: ${verdict.spiffe_id}, until ${verdict.expires_at}\n`);
     else out(`${paint('refused', 'bad', colour)}: ${verdict.reason}: ${visible(verdict.message)}\n`);

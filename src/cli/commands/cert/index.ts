@@ -46,7 +46,7 @@ export function addCertCommands(program: Command, action: Action, env: Environme
     .option('--roots <file>', 'roots to trust instead of those of the cluster')
     .action(action((context, file, { roots }) => verify(context, file, roots)));
   caOptions(cert.command('init').description('create the CA of a cluster that has none')).action(
-    action(async (context, options) => initCa(context, await readCaOptions(options, env))),
+    action.direct(async (context, options) => initCa(context, await readCaOptions(options, env))),
   );
   caOptions(cert.command('rotate-ca').description('replace the CA without interrupting calls'))
     .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))

@@ -21,7 +21,7 @@ import { asAdministrator } from '#cli/commands/store/admin.ts';
 import type { CaSource } from '#cli/commands/store/certificates.ts';
 import { exportLines, writeWhole } from '#cli/commands/store/export-format.ts';
 import { readStore } from '#cli/commands/store/export-import.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { openNodeShell } from '#cli/machines/destinations.ts';
 import { quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Environment } from '#cli/options.ts';
@@ -35,14 +35,14 @@ export interface CaPlace {
   env: Environment;
 }
 
-export async function backUp(context: Context, named: string | undefined, place: CaPlace): Promise<number> {
+export async function backUp(context: DirectContext, named: string | undefined, place: CaPlace): Promise<number> {
   const file = named ?? backupName(context.clusterId, context.clock.now());
   await (place.ca ? writeBackup(context, file, place.ca) : fetchBackup(context, file, place));
   printResult(context, { file }, () => context.terminal.out(`wrote ${file}: the store and the keys, encrypted for the recovery key\n`));
   return exitCodes.done;
 }
 
-async function writeBackup(context: Context, file: string, ca: CaSource): Promise<void> {
+async function writeBackup(context: DirectContext, file: string, ca: CaSource): Promise<void> {
   const generations = await loadAuthorities(ca.dir, ca.passphrase);
   const keys = await readBackupKeys(ca.dir);
   if (!keys)
@@ -77,7 +77,7 @@ async function writeBackup(context: Context, file: string, ca: CaSource): Promis
 }
 
 /** Throws `not_found` if they would not decrypt the secrets of that revision. */
-async function masterKeysAt(admin: Context, { dir, passphrase }: CaSource, revision: number): Promise<string[]> {
+async function masterKeysAt(admin: DirectContext, { dir, passphrase }: CaSource, revision: number): Promise<string[]> {
   const files = new MasterKeyFiles(dir, passphrase);
   const [record, ids] = [(await readMasterKeys(admin, revision))?.record, await files.ids()];
   const missing = record && keysInUse(record).find((id) => !isSealed(record, id) && !ids.includes(id));
@@ -88,7 +88,7 @@ async function masterKeysAt(admin: Context, { dir, passphrase }: CaSource, revis
 }
 
 /** The nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */
-async function controllerNodes(context: Context): Promise<[Node, ...Node[]]> {
+async function controllerNodes(context: DirectContext): Promise<[Node, ...Node[]]> {
   const apis = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined)?.api ?? []);
   const nodes: Node[] = [];
   for (const node of await verifiedNodes(context))
@@ -100,7 +100,7 @@ async function controllerNodes(context: Context): Promise<[Node, ...Node[]]> {
   });
 }
 
-async function fetchBackup(context: Context, file: string, { env, sshUser }: CaPlace): Promise<void> {
+async function fetchBackup(context: DirectContext, file: string, { env, sshUser }: CaPlace): Promise<void> {
   const [node] = await controllerNodes(context);
   const shell = await openNodeShell({ ...context, env }, node, sshUser);
   try {
@@ -124,7 +124,7 @@ async function fetchBackup(context: Context, file: string, { env, sshUser }: CaP
   }
 }
 
-export async function replaceRecoveryKey(context: Context, { ca, env, sshUser }: CaPlace): Promise<number> {
+export async function replaceRecoveryKey(context: DirectContext, { ca, env, sshUser }: CaPlace): Promise<number> {
   const { keys, recoveryKey } = await createRecoveryKey();
   const shells: RootShell[] = [];
   try {

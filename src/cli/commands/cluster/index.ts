@@ -2,7 +2,6 @@
 import { isIPv4 } from 'node:net';
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
-import { confirmRestore } from '#ops/restore.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { Action } from '#cli/command.ts';
 import { addSealCommands } from '#cli/commands/master-key.ts';
@@ -30,9 +29,9 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
   withCa('backup', 'write the store, the CA and the master key to one encrypted file, for install --restore')
     .argument('[file]', 'default: CLUSTER-TIME.age')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
-    .action(action(async (context, file, options) => (await import('./backup.ts')).backUp(context, file, await placeOf(options))));
+    .action(action.direct(async (context, file, options) => (await import('./backup.ts')).backUp(context, file, await placeOf(options))));
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
-    action(async (context, options) => (await import('./backup.ts')).replaceRecoveryKey(context, await placeOf(options))),
+    action.direct(async (context, options) => (await import('./backup.ts')).replaceRecoveryKey(context, await placeOf(options))),
   );
   addSealCommands(cluster, action, stdin);
   cluster
@@ -41,13 +40,15 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .argument('[hosts...]', '[USER@]HOST of machines that have joined after the backup')
     .option('--ip <address>', 'new address of the first machine (default: the configured one)', ipAddress)
     .option(...sshUser)
-    .action(action(async (context, hosts, options) => (await import('./reconnect.ts')).reconnect(context, hosts, { ...options, env })));
+    .action(
+      action.direct(async (context, hosts, options) => (await import('./reconnect.ts')).reconnect(context, hosts, { ...options, env })),
+    );
   cluster
     .command('confirm-restore')
     .description('continue with the restored state, and stop the instances that the backup does not know')
     .action(
       action(async (context) => {
-        const result = await confirmRestore(context);
+        const result = await context.ops.confirmRestore();
         const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
         printResult(context, result, () => context.terminal.out(`${text}\n`));
         return exitCodes.done;

@@ -6,7 +6,7 @@ import { clientUrl } from '#plan/install/control-plane.ts';
 import { type NodeState, readNodeState, restoreRisks } from '#plan/recovery/restore.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { changeSettings } from '#cli/commands/install/settings.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { openNodeShell } from '#cli/machines/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Environment } from '#cli/options.ts';
@@ -26,7 +26,7 @@ interface Target {
   open: () => Promise<RootShell>;
 }
 
-export async function reconnect(before: Context, hosts: readonly string[], options: ReconnectOptions): Promise<number> {
+export async function reconnect(before: DirectContext, hosts: readonly string[], options: ReconnectOptions): Promise<number> {
   for (const host of hosts) checkDestination(host);
   const { clusterId, configFile, connection, terminal } = before;
   const ip = options.ip ?? new URL(before.endpoints[0] ?? '').hostname;
@@ -58,7 +58,7 @@ async function runStep(shell: RootShell, clusterId: string, args: string): Promi
 }
 
 async function reconnectNodes(
-  context: Context,
+  context: DirectContext,
   hosts: readonly string[],
   { env, first, ip, sshUser }: ReconnectOptions & { ip: string; first: NodeState },
 ): Promise<number> {

@@ -22,7 +22,7 @@ import {
 import { listMembers } from '#store/etcd/members.ts';
 import { insist } from '#cli/commands/install/admin.ts';
 import { printTroubles } from '#cli/commands/install/machine.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import type { Destinations } from '#cli/machines/destinations.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, visible } from '#cli/output/table.ts';
@@ -37,9 +37,9 @@ export interface ChangeOptions {
 }
 
 const addressesOf = (members: readonly Member[]): string[] => members.map(({ ip }) => ip);
-const say = ({ terminal }: Context, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
+const say = ({ terminal }: DirectContext, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
 
-export async function addMembers(context: Context & Destinations, names: readonly string[], options: ChangeOptions): Promise<number> {
+export async function addMembers(context: DirectContext & Destinations, names: readonly string[], options: ChangeOptions): Promise<number> {
   if (options.etcd !== undefined && !existsSync(options.etcd))
     throw new PhotonError('invalid_argument', 'this file does not exist', { where: options.etcd, expected: 'the program etcd' });
   const machines = new Machines(context, options.sshUser);
@@ -75,7 +75,7 @@ export async function addMembers(context: Context & Destinations, names: readonl
 
 /** Prints the troubles of the machines that get a member, and what their etcd cannot prevent. False after a failure. */
 async function checkMachines(
-  context: Context,
+  context: DirectContext,
   machines: Machines,
   members: readonly Member[],
   { added, allowOldEtcd = false, etcd }: ChangeOptions & { added: readonly string[] },
@@ -112,7 +112,7 @@ async function readShared(machines: Machines, members: readonly string[]): Promi
 
 /** Returns the members. After a failure, those that have joined still get their controllers. */
 async function joinAll(
-  context: Context,
+  context: DirectContext,
   machines: Machines,
   { isGiven, joining, shared, voters }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
 ): Promise<string[]> {
@@ -138,7 +138,7 @@ async function joinAll(
   });
 }
 
-export async function removeMachine(context: Context & Destinations, name: string, { sshUser }: ChangeOptions): Promise<number> {
+export async function removeMachine(context: DirectContext & Destinations, name: string, { sshUser }: ChangeOptions): Promise<number> {
   const { terminal } = context;
   const machines = new Machines(context, sshUser);
   try {
@@ -177,14 +177,14 @@ export async function removeMachine(context: Context & Destinations, name: strin
 const rotation = 'docs/control-plane.md#replace-the-ca';
 
 /** The addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
-async function controllerHosts(context: Context): Promise<string[]> {
+async function controllerHosts(context: DirectContext): Promise<string[]> {
   const records = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
   const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
   return records.flatMap(({ api, endpoints = [] }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
 }
 
 /** Waits for the controllers of the `running` members, and lists the members. */
-async function report(context: Context, running: readonly string[]): Promise<number> {
+async function report(context: DirectContext, running: readonly string[]): Promise<number> {
   const { learnEndpoints, signal } = context;
   // After a change of the CA or of the members, the operator's connection may no longer work.
   const now = context.over({ ...context.connection, endpoints: running.map(clientUrl) });
@@ -205,7 +205,7 @@ async function report(context: Context, running: readonly string[]): Promise<num
   }
 }
 
-export async function printMembers(context: Context): Promise<number> {
+export async function printMembers(context: DirectContext): Promise<number> {
   const { terminal } = context;
   const members = await listMembers(context.connection);
   const tolerance = toleranceOf(members);

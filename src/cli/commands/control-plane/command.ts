@@ -1,9 +1,9 @@
 // Command line definitions of `control-plane`. All load on demand, as they need the etcd client.
 import type { Command } from '@commander-js/extra-typings';
-import type { Action } from '#cli/command.ts';
+import type { DirectAction } from '#cli/command.ts';
 import type { InstallHost } from '#cli/commands/install/command.ts';
 
-export function addControlPlaneCommands(program: Command, action: Action, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
+export function addControlPlaneCommands(program: Command, action: DirectAction, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
   const parent = program.command('control-plane').description('run etcd and a controller on three or five machines');
   const load = () => import('./change.ts');
   const { env } = host;

@@ -7,13 +7,13 @@ import type { Node } from '#model/generated.ts';
 import { installPaths } from '#model/installation.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { type Destinations, machineIdOf, openNodeShell } from '#cli/machines/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
 import type { Steps } from './steps.ts';
 
 /** The nodes whose address a controller has verified. */
-export async function verifiedNodes(context: Context): Promise<Node[]> {
+export async function verifiedNodes(context: DirectContext): Promise<Node[]> {
   const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
   return nodes.filter((node) => node.joined_from === undefined);
 }
@@ -25,14 +25,14 @@ const asMoveUnit = [
 ].join(' ');
 
 export class Machines {
-  readonly #context: Context & Destinations;
+  readonly #context: DirectContext & Destinations;
   readonly #sshUser: string | undefined;
   readonly #shells = new Map<string, RootShell>();
   /** By address: the destination that the operator has named. */
   readonly #destinations = new Map<string, string>();
   #nodes: Promise<Node[]> | undefined;
 
-  constructor(context: Context & Destinations, sshUser: string | undefined) {
+  constructor(context: DirectContext & Destinations, sshUser: string | undefined) {
     this.#context = context;
     this.#sshUser = sshUser;
   }

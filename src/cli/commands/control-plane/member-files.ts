@@ -19,7 +19,7 @@ import { changeMachine, requireRelease } from '#cli/commands/install/machine.ts'
 import { type Administrator, asAdministrator } from '#cli/commands/store/admin.ts';
 import type { StoreCa } from '#cli/commands/store/certificates.ts';
 import { writeMemberFiles } from '#cli/commands/store/members.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];
 export const controller = unitPrograms['photoncloud-controller'];
@@ -91,7 +91,7 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
 }
 
 /** Runs `act` with full access to the store, by a certificate that this machine's CA signs. */
-export async function withStore<T>(context: Context, act: (one: Required<Administrator>) => Promise<T>): Promise<T> {
+export async function withStore<T>(context: DirectContext, act: (one: Required<Administrator>) => Promise<T>): Promise<T> {
   const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
   return asAdministrator(context, source, ({ access, admin, ...rest }) => {
     if (access && admin) return act({ ...rest, access, admin });
@@ -137,7 +137,7 @@ export async function writeCertificates(ip: string, storeCa: StoreCa): Promise<v
   await writeMemberFiles(etcdPaths.tls, ip, storeCa, (await idsOf(etcd.user)).gid);
 }
 
-export const settingsOf = ({ clusterId }: Context, ip: string, members: readonly string[]): Record<string, string> =>
+export const settingsOf = ({ clusterId }: DirectContext, ip: string, members: readonly string[]): Record<string, string> =>
   etcdSettings(ip, members, storeUser(clusterId, { kind: 'etcd' }));
 
 export const headOf = (program: string): string =>

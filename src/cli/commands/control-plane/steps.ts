@@ -25,13 +25,13 @@ import { outputOf } from '#cli/commands/install/facts.ts';
 import { requireRoot } from '#cli/commands/install/machine.ts';
 import type { StoreCa } from '#cli/commands/store/certificates.ts';
 import { changeSettings } from '#cli/commands/install/settings.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import * as files from './member-files.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
 
 /** `context` names the members that the step may ask. */
 interface Here {
-  context: Context;
+  context: DirectContext;
   host: InstallHost;
   ip: string;
 }
@@ -44,7 +44,7 @@ interface WithEtcd {
 const steps = { check, share, move, join: joinEtcd, update, expel, leave };
 export type Steps = typeof steps;
 
-export async function serveStep(context: Context, host: InstallHost, request: Uint8Array): Promise<number> {
+export async function serveStep(context: DirectContext, host: InstallHost, request: Uint8Array): Promise<number> {
   requireRoot();
   const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as { name: keyof Steps; ip: string; input: never };
   const own = (await clusterIn(files.controller.settings)) ?? (await clusterIn(defaultConfigFile));
@@ -96,7 +96,7 @@ function refuseEmbeddedStore(): void {
 /** After a failure, the machine is no member, and has no key of the CA. */
 async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: files.Shared }): Promise<void> {
   const { context, ip } = here;
-  const hasVote = async (admin: Context): Promise<boolean> =>
+  const hasVote = async (admin: DirectContext): Promise<boolean> =>
     (await listMembers(admin.connection)).some((member) => member.ip === ip && member.state !== 'joining');
   // An interrupted command has completed it meanwhile, or has left a member without a vote.
   if (existsSync(files.etcd.settings) && (await files.withStore(context, ({ admin }) => hasVote(admin)))) return;
@@ -129,7 +129,7 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
   }
 }
 
-async function untilPromoted({ connection, signal }: Context, ip: string): Promise<void> {
+async function untilPromoted({ connection, signal }: DirectContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
     const journal = await outputOf('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
     return new PhotonError('unsupported', `etcd could not join: ${why}; ${journal?.trim().slice(-600)}`, {
@@ -199,7 +199,7 @@ async function update(here: Here, { members, shared }: { members: readonly strin
 
 const controllerGroup = async (): Promise<number> => (await files.idsOf(files.controller.user)).gid;
 
-const accessFiles = ({ clusterId }: Context): string[] =>
+const accessFiles = ({ clusterId }: DirectContext): string[] =>
   ['-ca.crt', '.crt', '.key'].map((end) => join(installPaths.settings, clusterId + end));
 
 /** Root can manage the cluster on each member, as the first machine may be lost. */

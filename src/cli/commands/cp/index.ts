@@ -1,8 +1,6 @@
 // cp SOURCE DESTINATION: copies files to and from the container of an app, as `docker compose cp` does.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { findRunningInstances } from '#ops/agents/debug.ts';
-import { completeName } from '#ops/records/short-names.ts';
 import { type Action, positiveNumber } from '#cli/command.ts';
 import type { Streams } from '#cli/commands/debug/index.ts';
 
@@ -20,8 +18,8 @@ export function addCopyCommand(program: Command, action: Action, streams: Stream
           throw new PhotonError('invalid_argument', 'one path must be in a container, and the other on this machine', {
             expected: 'SERVICE:PATH and a local path; write ./ before a local one with a colon',
           });
-        const subject = await completeName(context, { name: remote.name });
-        const instances = await findRunningInstances(context, { subject, index });
+        const subject = await context.ops.completeName({ name: remote.name });
+        const instances = await context.ops.findRunningInstances({ subject, index });
         const { copyIn, copyOut } = await import('./transfer.ts');
         const common = { context, streams, followLink, remote: remote.path };
         if (from) await copyOut({ ...common, local: destination }, instances[0]);

@@ -7,7 +7,7 @@ import { createWebSocketStream, type WebSocket } from 'ws';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
 import type { PlacedInstance } from '#ops/agents/context.ts';
-import { findDebugInstance, withDebugChannel } from '#ops/agents/debug.ts';
+import { withDebugChannel } from '#ops/agents/debug.ts';
 import { type Action, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import type { Environment } from '#cli/options.ts';
@@ -30,7 +30,7 @@ export function addDebugCommand(program: Command, action: Action, { env, streams
     .action(
       onService(action)(async (context, subject, command, { image }) => {
         const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
-        return attach(context, await findDebugInstance(context, { subject }), { ...request, ...terminalOf(streams, env) }, streams);
+        return attach(context, await context.ops.findDebugInstance({ subject }), { ...request, ...terminalOf(streams, env) }, streams);
       }),
     );
 }

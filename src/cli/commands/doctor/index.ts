@@ -17,7 +17,6 @@ import { known } from '#ops/doctor/known.ts';
 import { servesOneUser } from './machine.ts';
 import { fetchRoute } from './routes.ts';
 import { runTrial } from './trial.ts';
-import { diagnoseCluster } from '#ops/doctor/diagnose.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#cli/output/table.ts';
 
@@ -60,7 +59,7 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   ]);
   const local = { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
   if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
-  const findings = await diagnoseCluster({ ...context, local, fetchRoute }, { topics: requested });
+  const findings = await context.ops.diagnoseCluster({ topics: requested }, { local, fetchRoute });
   printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }

@@ -2,8 +2,8 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { installPaths } from '#model/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
-import type { Action } from '#cli/command.ts';
-import type { Context, Terminal } from '#cli/context.ts';
+import type { DirectAction } from '#cli/command.ts';
+import type { DirectContext, Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
 
 /** What these commands get from the program. */
@@ -13,14 +13,14 @@ export interface InstallHost {
   signal: AbortSignal;
   stdin: () => Promise<Uint8Array>;
   /** Connects to a cluster. The caller must close its `store`. */
-  open: (flags: GlobalFlags, other: { env: Environment; terminal: Terminal }) => Promise<Context>;
+  open: (flags: GlobalFlags, other: { env: Environment; terminal: Terminal }) => Promise<DirectContext>;
   /** Gets the exit code. */
   ran: (code: number) => void;
   /** Runs another command line in this process. */
   execute: (other: { args: readonly string[]; env: Environment; terminal: Terminal }) => Promise<number>;
 }
 
-export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: Action): void {
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost, action: DirectAction): void {
   const { ran } = host;
   program
     .command('install')

@@ -24,7 +24,7 @@ import { asAdministrator, renewOperatorCredentials } from '#cli/commands/store/a
 import { importStore } from '#cli/commands/store/export-import.ts';
 import { writeMemberFiles } from '#cli/commands/store/members.ts';
 import { endNewStore, withNewStore } from '#cli/commands/store/new-store.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { adminEnvironment } from './admin.ts';
 import type { InstallHost } from './command.ts';
 import { enabledPrograms } from './facts.ts';
@@ -79,8 +79,12 @@ async function saveCa({ authorities, cluster_id: clusterId, master_keys: masterK
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
-async function fillStore(context: Context, { head, store }: OpenedBackup, machine: { ip: string; hasJoined: boolean }): Promise<void> {
-  const withAdmin = (act: (admin: Context) => Promise<unknown>): Promise<unknown> =>
+async function fillStore(
+  context: DirectContext,
+  { head, store }: OpenedBackup,
+  machine: { ip: string; hasJoined: boolean },
+): Promise<void> {
+  const withAdmin = (act: (admin: DirectContext) => Promise<unknown>): Promise<unknown> =>
     asAdministrator(context, ca, ({ admin }) => {
       if (!admin) throw new PhotonError('store_unreachable', 'the new store does not answer', { next: 'Run the command again' });
       return act(admin);
@@ -99,7 +103,7 @@ async function fillStore(context: Context, { head, store }: OpenedBackup, machin
   });
 }
 
-async function markRestored(admin: Context, head: BackupHead, { hasJoined, ip }: { ip: string; hasJoined: boolean }): Promise<void> {
+async function markRestored(admin: DirectContext, head: BackupHead, { hasJoined, ip }: { ip: string; hasJoined: boolean }): Promise<void> {
   const [restored, machineId] = [await readRestore(admin), await readMachineId()];
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);

@@ -3,8 +3,7 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { mostTail } from '#api/agent-protocol.ts';
 import { parseDuration } from '#model/duration.ts';
 import { exitCodes } from '#model/errors.ts';
-import { type LogsInput, readLogs } from '#ops/agents/logs/read.ts';
-import { completeName } from '#ops/records/short-names.ts';
+import type { LogsInput } from '#ops/agents/logs/read.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { follow } from '#cli/output/result.ts';
@@ -18,7 +17,7 @@ export function addLogsCommand(program: Command, action: Action): void {
     );
   logOptions(command).action(
     action(async (context, names, options) =>
-      logs(context, await Promise.all(names.map((name) => completeName(context, { name }))), options),
+      logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
     ),
   );
 }
@@ -46,6 +45,6 @@ export async function logs(context: Context, subjects: string[], { since, timest
   const sinceMs = since === undefined ? undefined : Math.max(0, Math.round(context.clock.now() - since));
   const input = { ...options, subjects, sinceMs };
   const printer = new LogPrinter(timestamps && context.output === 'table' ? { ...context, output: 'wide' } : context);
-  const { failed } = await follow(readLogs(context, input), (event) => printer.print(event));
+  const { failed } = await follow(context.ops.readLogs(input), (event) => printer.print(event));
   return failed ? exitCodes.failed : exitCodes.done;
 }

@@ -13,7 +13,7 @@ import { describeScript, nodeOfRemote, packagesScript, readRemote, type RemoteMa
 import { checkFit } from '#plan/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#cli/commands/install/admin.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { rememberDestination, rememberedDestination } from '#cli/machines/destinations.ts';
 import { copyRelease, withReleases } from '#cli/machines/releases.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#cli/machines/shell.ts';
@@ -38,7 +38,7 @@ interface Target extends RemoteMachine {
 
 const tokenMs = 15 * 60_000;
 
-export async function addNodes(context: Context, hosts: readonly string[], options: AddOptions): Promise<number> {
+export async function addNodes(context: DirectContext, hosts: readonly string[], options: AddOptions): Promise<number> {
   for (const host of hosts) checkDestination(host);
   if (options.node !== undefined && hosts.length > 1)
     throw new PhotonError('invalid_argument', '--node allows only one machine', {
@@ -64,14 +64,14 @@ export async function addNodes(context: Context, hosts: readonly string[], optio
   }
 }
 
-async function readNodes(context: Context): Promise<Node[]> {
+async function readNodes(context: DirectContext): Promise<Node[]> {
   return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
 }
 
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
 async function examine(
-  context: Context,
+  context: DirectContext,
   shell: RootShell,
   { others, releases, ...options }: AddOptions & { releases: Release[]; others: readonly Target[] },
 ): Promise<Target> {
@@ -101,7 +101,7 @@ async function examine(
   }
 }
 
-async function confirmPackages({ terminal }: Context, targets: readonly Target[], yes: boolean): Promise<void> {
+async function confirmPackages({ terminal }: DirectContext, targets: readonly Target[], yes: boolean): Promise<void> {
   const lacking = targets.filter(({ missing }) => missing.length > 0);
   if (yes || lacking.length === 0) return;
   const text = lacking.map(({ missing, shell }) => `${shell.name} lacks ${missing.join(', ')}`).join('\n');
@@ -111,7 +111,7 @@ async function confirmPackages({ terminal }: Context, targets: readonly Target[]
 }
 
 /** A failure on one machine does not stop the others. */
-async function addAll(context: Context, targets: readonly Target[], options: AddOptions): Promise<number> {
+async function addAll(context: DirectContext, targets: readonly Target[], options: AddOptions): Promise<number> {
   const width = Math.max(...targets.map(({ shell }) => shell.name.length));
   const results = await Promise.all(
     targets.map(async (target) => {
@@ -135,7 +135,7 @@ async function addAll(context: Context, targets: readonly Target[], options: Add
   return exitCodes.failed;
 }
 
-async function add(context: Context, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
+async function add(context: DirectContext, target: Target, options: AddOptions, say: (text: string) => void): Promise<void> {
   const { arch, isNew, missing, nodeId, release, shell, system } = target;
   if (missing.length > 0) {
     say(`installing ${missing.join(', ')}`);
@@ -158,7 +158,7 @@ async function add(context: Context, target: Target, options: AddOptions, say: (
   });
 }
 
-async function join(context: Context, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
+async function join(context: DirectContext, { isNew, nodeId, shell }: Target, { labels, replace, roles }: NewNodeOptions): Promise<void> {
   const created = await createToken(context, { node: nodeId, roles, labels, replace: isNew && replace, ttlMs: tokenMs, uses: 1 });
   const args = [...created.controllers, '--ca-fingerprint', created.ca_fingerprint, '--node-id', nodeId].map(quote).join(' ');
   try {

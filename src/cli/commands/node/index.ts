@@ -2,9 +2,8 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import { deleteNode, leaveNode, type NodeDeleted } from '#ops/nodes/delete.ts';
-import { cordonNode, type DrainStarted, drainNode, resumeNode, uncordonNode, waitDrained } from '#ops/nodes/intent.ts';
-import { labelNode } from '#ops/nodes/labels.ts';
+import type { NodeDeleted } from '#ops/nodes/delete.ts';
+import type { DrainStarted } from '#ops/nodes/intent.ts';
 import type { Wait } from '#ops/wait/rows.ts';
 import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
@@ -34,7 +33,7 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
     .action(action((context, node, words) => label(context, node, words)));
   command('cordon', 'keep new instances away from a node; running ones stay').action(
     action(async (context, node) => {
-      printChange(context, await cordonNode(context, { node }), {
+      printChange(context, await context.ops.cordonNode({ node }), {
         done: 'cordoned: it gets no new instances',
         already: 'is cordoned already',
       });
@@ -43,13 +42,13 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
   );
   command('uncordon', 'end a cordon or a drain').action(
     action(async (context, node) => {
-      printChange(context, await uncordonNode(context, { node }), { done: 'active again', already: 'is active already' });
+      printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
       return exitCodes.done;
     }),
   );
   command('resume', 'let a suspended node write to the store again').action(
     action(async (context, node) => {
-      printChange(context, await resumeNode(context, { node }), { done: 'resumed: it may write again', already: 'is not suspended' });
+      printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
       return exitCodes.done;
     }),
   );
@@ -64,7 +63,7 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
     .option('--force', 'even if its agent is running, or it has instances or data', false)
     .action(
       action(async (context, node, { force }) => {
-        printDeleted(context, await deleteNode(context, { node, force }));
+        printDeleted(context, await context.ops.deleteNode({ node, force }));
         return exitCodes.done;
       }),
     );
@@ -76,7 +75,7 @@ async function label(context: Context, node: string, words: readonly string[]): 
   const unclear = others.find((word) => !word.endsWith('-'));
   if (unclear !== undefined)
     throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, { expected: 'NAME=VALUE, or NAME- to remove it' });
-  const result = await labelNode(context, { node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
+  const result = await context.ops.labelNode({ node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
   printChange(context, result, { done: 'labelled', already: 'has these labels already' });
   return exitCodes.done;
 }
@@ -84,14 +83,14 @@ async function label(context: Context, node: string, words: readonly string[]): 
 const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
 async function drain(context: Context, { node, force }: { node: string; force: boolean }, timeoutMs: number | undefined): Promise<number> {
-  const started = await drainNode(context, { node, force });
+  const started = await context.ops.drainNode({ node, force });
   printResult(context, started, () => context.terminal.out(drainText(started)));
   printWarnings(context, started);
-  return timeoutMs === undefined ? exitCodes.done : showWait(context, waitDrained(context, { node, timeoutMs }), timeoutMs);
+  return timeoutMs === undefined ? exitCodes.done : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
 }
 
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
-  const leaving = leaveNode(context, { node, timeoutMs });
+  const leaving = context.ops.leaveNode({ node, timeoutMs });
   let deleted: NodeDeleted | undefined;
   async function* wait(): Wait {
     for (let next = await leaving.next(); ; next = await leaving.next()) {

@@ -4,8 +4,7 @@ import { count } from '#model/count.ts';
 import { age } from '#model/duration.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { Labels } from '#model/generated.ts';
-import { createToken, revokeToken, type TokenOptions } from '#ops/nodes/tokens.ts';
-import { approveMachine, listPendingMachines, rejectMachine } from '#ops/nodes/waiting-machines.ts';
+import type { TokenOptions } from '#ops/nodes/tokens.ts';
 import { type Action, collect, durationFlag, positiveNumber } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
 import type { Context } from '#cli/context.ts';
@@ -43,7 +42,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
   newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
     .option('-y, --yes', 'install missing packages without asking', false)
-    .action(action(async (context, hosts, options) => (await import('./add.ts')).addNodes(context, hosts, { ...options, env })));
+    .action(action.direct(async (context, hosts, options) => (await import('./add.ts')).addNodes(context, hosts, { ...options, env })));
   const token = node.command('token').description('manage join tokens');
   newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
@@ -59,7 +58,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     .action(
       action(async (context, id) => {
         const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
-        printChange(context, await revokeToken(context, { token: id }), texts);
+        printChange(context, await context.ops.revokeToken({ token: id }), texts);
         return exitCodes.done;
       }),
     );
@@ -71,7 +70,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     .action(join);
   newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).action(
     action(async (context, machine, options) => {
-      const result = await approveMachine(context, { machine, ...options });
+      const result = await context.ops.approveMachine({ machine, ...options });
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
       return exitCodes.done;
     }),
@@ -81,7 +80,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     .description('reject a machine that asks to join')
     .action(
       action(async (context, machine) => {
-        printChange(context, await rejectMachine(context, { machine }), { done: 'rejected', already: 'is rejected already' });
+        printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
         return exitCodes.done;
       }),
     );
@@ -89,7 +88,7 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
 
 async function create(context: Context, options: TokenOptions): Promise<number> {
   const { terminal } = context;
-  const result = await createToken(context, options);
+  const result = await context.ops.createToken(options);
   printWarnings(context, result);
   printResult(context, result, ({ command }) => {
     terminal.out(`${command}\n`);
@@ -102,7 +101,7 @@ async function create(context: Context, options: TokenOptions): Promise<number> 
 
 /** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
 export async function listPending(context: Context, match: string | undefined): Promise<number> {
-  await printResult(context, await listPendingMachines(context, { match }), async (documents) => {
+  await printResult(context, await context.ops.listPendingMachines({ match }), async (documents) => {
     const invalid = documents.filter((one) => one['invalid'] === true);
     const machines = documents.filter((one) => !invalid.includes(one)).map((one) => recordOfDocument('waiting-machine', one));
     const { shown, hidden } = match === undefined ? shownMachines(machines) : { shown: machines, hidden: [] };

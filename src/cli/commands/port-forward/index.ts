@@ -4,26 +4,26 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { whenAborted } from '#ops/agents/context.ts';
 import { findTunnelDestination, withTunnels } from '#ops/agents/tunnels.ts';
-import { type Action, onService } from '#cli/command.ts';
-import type { Context } from '#cli/context.ts';
+import { type DirectAction } from '#cli/command.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 import { Forwarder } from './forwarder.ts';
 import { type PortPair, parsePorts } from './ports.ts';
 
-export function addPortForwardCommand(program: Command, action: Action): void {
+export function addPortForwardCommand(program: Command, action: DirectAction): void {
   program
     .command('port-forward <service> [ports...]')
     .description(
       'reach SERVICE or INSTANCE at ports of this machine, until interrupted: LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL at any free port',
     )
     .action(
-      onService(action)((context, subject, ports) =>
-        portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),
+      action(async (context, name, ports) =>
+        portForward(context, await context.ops.completeName({ name }), ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),
       ),
     );
 }
 
-async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<number> {
+async function portForward(context: DirectContext, subject: string, ports: readonly PortPair[]): Promise<number> {
   const { signal, terminal } = context;
   const destination = await findTunnelDestination(context, { subject, ports });
   await withTunnels(

@@ -7,7 +7,7 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { refuseNewerCluster } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { entryOf, readOne } from '#ops/records/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
@@ -18,7 +18,7 @@ export interface Administrator {
   /** File with the CA of etcd's own certificates, if it is not the cluster's CA. */
   foreignCa: string | undefined;
   /** Both undefined if etcd does not accept certificates of the cluster's CA. */
-  admin?: Context;
+  admin?: DirectContext;
   access?: StoreAccess;
 }
 
@@ -26,7 +26,7 @@ export interface Administrator {
  * Runs `act` with full access, then closes the connections. Throws `store_denied` if authentication is on and the available credentials may
  * not manage users, `invalid_argument` for an http endpoint, and `store_too_new` for a cluster of a newer format.
  */
-export async function asAdministrator<T>(context: Context, source: CaSource, act: (one: Administrator) => Promise<T>): Promise<T> {
+export async function asAdministrator<T>(context: DirectContext, source: CaSource, act: (one: Administrator) => Promise<T>): Promise<T> {
   refusePlaintext(context.endpoints);
   const storeCa = await StoreCa.open(source, context.clusterId, context.clock.now());
   const { caFile } = context.connection;
@@ -66,13 +66,13 @@ function refusePlaintext(endpoints: readonly string[]): void {
   });
 }
 
-async function authoritiesIn(context: Context): Promise<CertificateAuthorities | undefined> {
+async function authoritiesIn(context: DirectContext): Promise<CertificateAuthorities | undefined> {
   const found = await readOne(context, 'ca', []);
   return found && (entryOf(found)?.record as CertificateAuthorities | undefined);
 }
 
 /** Connects with a certificate issued for this run, else with the configured credentials. Undefined if etcd does not accept the CA yet. */
-async function administering(context: Context, { storeCa, members, foreignCa }: Administrator): Promise<StoreOptions | undefined> {
+async function administering(context: DirectContext, { storeCa, members, foreignCa }: Administrator): Promise<StoreOptions | undefined> {
   const generation = commonCa(storeCa, members);
   if (!generation) return undefined;
   const { certFile, keyFile, username, password, passwordFile, tls } = context.connection;
@@ -111,7 +111,7 @@ const operatorLifetimeMs = 365 * 86_400_000;
 
 /** Ensures that the operator's credentials work for at least another month. Returns the configuration file if it was written. */
 export async function renewOperatorCredentials(
-  context: Context,
+  context: DirectContext,
   { storeCa, foreignCa, admin }: Administrator,
 ): Promise<string | undefined> {
   const { clusterId, configFile } = context;
@@ -121,7 +121,7 @@ export async function renewOperatorCredentials(
 }
 
 async function hasValidCredentials(
-  { connection, store, clusterId }: Context,
+  { connection, store, clusterId }: DirectContext,
   storeCa: StoreCa,
   foreignCa: string | undefined,
 ): Promise<boolean> {

@@ -11,7 +11,7 @@ import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Write } from '#store/commit.ts';
 import { saveCredentials } from './client-config.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { listKind } from '#ops/records/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -32,7 +32,7 @@ export interface CredentialOptions {
 }
 
 /** Throws `unsupported` if the store does not accept the cluster's certificates. */
-export function storeCredentials(context: Context, options: CredentialOptions): Promise<number> {
+export function storeCredentials(context: DirectContext, options: CredentialOptions): Promise<number> {
   const { clusterId, terminal } = context;
   const { name, out, lifetimeMs, revoke, role } = options;
   const client: StoreClient = { kind: 'operator', ...(name !== undefined && { name }), ...(role && { role }) };
@@ -71,7 +71,7 @@ export function storeCredentials(context: Context, options: CredentialOptions): 
 }
 
 /** The records that make agents accept the new certificate, and the person's earlier ones, with the current role. */
-async function listings(context: Context, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
+async function listings(context: DirectContext, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
@@ -81,7 +81,7 @@ async function listings(context: Context, { role, user }: StorePerson, issued: I
   ];
 }
 
-async function certificatesOf(context: Context, user: string): Promise<Entry<ClientCertificate>[]> {
+async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {
   const found = await listKind(context, 'client-certificate');
   return found.flatMap((one) => (one.ok && one.kind === 'client-certificate' && one.entry.record.user === user ? [one.entry] : []));
 }

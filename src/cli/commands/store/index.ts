@@ -4,11 +4,11 @@ import { PhotonError } from '#model/errors.ts';
 import { personRoles } from '#plan/access/access-roles.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from './certificates.ts';
-import { type Action, durationFlag, type StoreAction } from '#cli/command.ts';
+import { type DirectAction, durationFlag, type StoreAction } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 
 /** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
-export function addStoreCommands(program: Command, action: Action, storeAction: StoreAction, env: Environment): void {
+export function addStoreCommands(program: Command, action: DirectAction, storeAction: StoreAction, env: Environment): void {
   const store = program.command('store').description('secure, back up, move and maintain the store');
   addMovingCommands(store, storeAction);
   addUpkeepCommands(store, storeAction);

@@ -10,7 +10,7 @@ import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/acces
 import { suspensionOf } from '#plan/cluster/nodes/suspension.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { idsOfFound, listKind } from '#ops/records/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from './admin.ts';
@@ -31,7 +31,7 @@ export interface SecureOptions {
 /** Name of a test client in a cluster without nodes. */
 const nobody = 'photoncloud-check';
 
-export function secureStore(context: Context, options: SecureOptions): Promise<number> {
+export function secureStore(context: DirectContext, options: SecureOptions): Promise<number> {
   return asAdministrator(context, options.ca, async (administrator) => {
     const { storeCa, members, admin, access } = administrator;
     if (!admin || !access) return prepareMembers(context, { storeCa, members }, options);
@@ -52,7 +52,7 @@ export function secureStore(context: Context, options: SecureOptions): Promise<n
 
 /** Writes the files that members lack, and prints what to do with them. */
 export async function prepareMembers(
-  context: Context,
+  context: DirectContext,
   { storeCa, members, access }: Pick<Administrator, 'storeCa' | 'members' | 'access'>,
   { out, memberDir: named, dryRun }: Omit<SecureOptions, 'ca'>,
 ): Promise<number> {
@@ -91,7 +91,7 @@ export async function prepareMembers(
 
 type Full = Required<Administrator>;
 
-async function nodesOf(context: Context): Promise<NodeClient[]> {
+async function nodesOf(context: DirectContext): Promise<NodeClient[]> {
   return (await listKind(context, 'node')).map((found) => ({
     kind: 'node',
     name: idsOfFound(found)[0] ?? '',
@@ -119,18 +119,22 @@ async function planRights({ admin, access }: Full, isOn: boolean): Promise<Plann
   return { isOn, steps, nodes, facts };
 }
 
-async function setRights(context: Context, administrator: Full, { isOn, dryRun }: { isOn: boolean; dryRun: boolean }): Promise<number> {
+async function setRights(
+  context: DirectContext,
+  administrator: Full,
+  { isOn, dryRun }: { isOn: boolean; dryRun: boolean },
+): Promise<number> {
   const planned = await planRights(administrator, isOn);
   if (dryRun) return printPlan(context, { ...planned, limits: storeLimits(planned.facts) });
   return printSecured(context, await applyRights(context, administrator, planned));
 }
 
 /** Gives each client its permissions, gives the operator a certificate, and turns authentication on. */
-export async function turnRightsOn(context: Context, administrator: Full): Promise<Secured> {
+export async function turnRightsOn(context: DirectContext, administrator: Full): Promise<Secured> {
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
-async function applyRights(context: Context, administrator: Full, { isOn, steps, nodes, facts }: PlannedRights): Promise<Secured> {
+async function applyRights(context: DirectContext, administrator: Full, { isOn, steps, nodes, facts }: PlannedRights): Promise<Secured> {
   const { admin, access } = administrator;
   await access.apply(steps);
   const configFile = await renewOperatorCredentials(context, administrator);
@@ -184,7 +188,10 @@ function textOf(step: StoreUserStep): string {
   }
 }
 
-function printPlan(context: Context, plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] }): number {
+function printPlan(
+  context: DirectContext,
+  plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] },
+): number {
   const { isOn, steps, limits } = plan;
   const { terminal } = context;
   printResult(context, { secured: isOn && steps.length === 0, authentication: isOn, changes: steps, limits }, () => {
@@ -207,7 +214,7 @@ interface Secured {
   store: string;
 }
 
-function printSecured(context: Context, secured: Secured): number {
+function printSecured(context: DirectContext, secured: Secured): number {
   const { steps, limits, checked, configFile, nodes, version } = secured;
   const wrote = configFile === undefined ? {} : { config_file: configFile };
   const result = { secured: true, version, nodes, changes: steps, checked: checked.count, wrong: checked.wrong, limits, ...wrote };
@@ -215,7 +222,7 @@ function printSecured(context: Context, secured: Secured): number {
   return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
-function describeSecured({ terminal }: Context, { steps, limits, checked, configFile, nodes, store }: Secured): void {
+function describeSecured({ terminal }: DirectContext, { steps, limits, checked, configFile, nodes, store }: Secured): void {
   const line = (name: string, text: string): void => terminal.out(`  ${name.padEnd(16)} ${text}\n`);
   terminal.out('the store is secured\n');
   line(

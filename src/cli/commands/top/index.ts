@@ -2,7 +2,6 @@
 import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import type { Unanswered } from '#ops/agents/context.ts';
-import { listUsage, watchUsage } from '#ops/agents/usage.ts';
 import { type Subject, subjects } from '#plan/usage/rows.ts';
 import type { Action } from '#cli/command.ts';
 import type { Context, Terminal } from '#cli/context.ts';
@@ -22,7 +21,7 @@ export function addTopCommand(program: Command, action: Action): void {
 async function top(context: Context, subject: Subject): Promise<number> {
   const { signal, terminal } = context;
   const unanswered: Unanswered[] = [];
-  const rows = await follow(listUsage(context, { subject }), (event) => unanswered.push(event));
+  const rows = await follow(context.ops.listUsage({ subject }), (event) => unanswered.push(event));
   if (signal.aborted) return exitCodes.interrupted;
   printResult(context, rows, () => terminal.out(tableOf(subject, rows, terminal.colour, [])));
   terminal.err(notesOf(terminal, unanswered));
@@ -32,7 +31,7 @@ async function top(context: Context, subject: Subject): Promise<number> {
 async function watchTop(context: Context, subject: Subject): Promise<number> {
   const { terminal } = context;
   const widths: number[] = [];
-  for await (const event of watchUsage(context, { subject }))
+  for await (const event of context.ops.watchUsage({ subject }))
     printEvent(context, event, ({ rows, unanswered }) => {
       const table = tableOf(subject, rows, terminal.colour, widths);
       const notes = notesOf(terminal, unanswered);

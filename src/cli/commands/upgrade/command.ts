@@ -1,10 +1,10 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/errors.ts';
-import type { Action } from '#cli/command.ts';
+import type { DirectAction } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 
-export function addUpgradeCommand(program: Command, action: Action, env: Environment): void {
+export function addUpgradeCommand(program: Command, action: DirectAction, env: Environment): void {
   program
     .command('upgrade')
     .description('install a release on all machines over SSH, one machine at a time')

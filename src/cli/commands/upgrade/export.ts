@@ -5,14 +5,14 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { asAdministrator } from '#cli/commands/store/admin.ts';
 import { exportStore } from '#cli/commands/store/export-import.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 
 const readSettings = (): Promise<{ cluster?: ClusterSection; api?: { passphrase_file?: string } }> =>
   readTable(unitPrograms['photoncloud-controller'].settings);
 
 export const controllerStore = async (): Promise<ClusterSection | undefined> => (await readSettings()).cluster;
 
-export async function exportWithCa(context: Context, file: string): Promise<number> {
+export async function exportWithCa(context: DirectContext, file: string): Promise<number> {
   const passphrase = await readPassphrase({}, (await readSettings()).api?.passphrase_file);
   return asAdministrator(context, { dir: installPaths.ca, passphrase }, ({ admin }) => {
     if (admin) return exportStore(admin, file);

@@ -9,14 +9,14 @@ import { finishUpgrade, readUpgradeState } from '#ops/upgrade.ts';
 import * as plan from '#plan/upgrade/upgrade.ts';
 import { version } from '#platform/version.ts';
 import { insist } from '#cli/commands/install/admin.ts';
-import type { Context } from '#cli/context.ts';
+import type { DirectContext } from '#cli/context.ts';
 import { openNodeShell } from '#cli/machines/destinations.ts';
 import { copyRelease, withReleases } from '#cli/machines/releases.ts';
 import type { RootShell } from '#cli/machines/shell.ts';
 import type { Environment } from '#cli/options.ts';
 import { printResult } from '#cli/output/result.ts';
 
-interface Run extends Context {
+interface Run extends DirectContext {
   env: Environment;
   sshUser: string | undefined;
 }

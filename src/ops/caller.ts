@@ -1,0 +1,12 @@
+// What an operation needs of its caller's machine. A controller asks the caller for it, and never uses its own.
+import type { ImagesContext } from './agents/images.ts';
+import type { DoctorContext } from './doctor/diagnose.ts';
+import type { OneOffContext } from './jobs/one-off.ts';
+import type { StackContext } from './stacks/directories.ts';
+
+export type CallerPorts<Channel> = Partial<
+  Pick<StackContext, 'directories'> &
+    Pick<ImagesContext, 'findImage'> &
+    Pick<OneOffContext<Channel>, 'converse'> &
+    Pick<DoctorContext, 'local' | 'fetchRoute'>
+>;

@@ -49,7 +49,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const { listen, log, nodeOf: clientOf, onDropped, onRequest, requestTimeoutMs: timeoutMs } = options;
   const { context, renewAt } = credentialsOf(options);
   const next = 'Free the port, or configure another address for the API';
-  const listener = await openHttpsListener({ listen, context, timeoutMs, most, onRequest, clientOf, onDropped, next });
+  const listener = await openHttpsListener({ listen, context, timeoutMs, most, offersHttp2: true, onRequest, clientOf, onDropped, next });
   const renewal = renewCredentials(options, listener, renewAt);
   const { host: address, port } = listener.address;
   log.info({ address, port }, 'serving the API');

@@ -39,6 +39,11 @@ export async function createPeopleApi(given: ContextParts & CallersOptions): Pro
     reply.headers({ 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' });
     done();
   });
+  app.addHook('onSend', ({ raw }, reply, _payload, done) => {
+    // fastify sets it after an invalid body, and HTTP/2 forbids it.
+    if (raw.httpVersionMajor === 2) reply.removeHeader('connection');
+    done();
+  });
   // A form of a foreign page can send text/plain.
   app.removeContentTypeParser('text/plain');
   app.setErrorHandler(refuse);

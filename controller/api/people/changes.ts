@@ -1,6 +1,6 @@
 // The stream of changes, as server-sent events.
 // Guarantees: after an event with the id N, a client has seen every change up to the revision N, or a `reset`. It names only records that
-// the person may read. A client that does not read loses its connection, and takes no more memory than `largestBacklogBytes`.
+// the person may read. The stream of a client that is more than `largestBacklogBytes` behind ends.
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -31,8 +31,11 @@ export function addChangesRoute(app: FastifyInstance, options: OperationsOptions
     if (signal.aborted) return;
     const stream = new ResponseStream(reply, { type: 'text/event-stream', keepAlive: ':\n\n' }, clock);
     const send = (event: 'changes' | 'reset', revision: number, data: ChangeNotice[]): void => {
-      stream.write(`event: ${event}\nid: ${revision}\ndata: ${JSON.stringify(data)}\n\n`);
-      if (stream.backlog > largestBacklogBytes) reply.raw.destroy();
+      if (stream.write(`event: ${event}\nid: ${revision}\ndata: ${JSON.stringify(data)}\n\n`) || stream.backlog <= largestBacklogBytes)
+        return;
+      // The client must get what was written: it would otherwise resume before the same large events, for ever.
+      stream.end();
+      void stream.drained();
     };
     // A later revision is from a store that was restored since.
     const isResumed = seen !== undefined && seen <= newest;

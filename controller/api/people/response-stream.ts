@@ -18,13 +18,14 @@ export class ResponseStream {
   readonly #format: StreamFormat;
   readonly #clock: Clock;
   #keepAlive: Timer;
-  #isClosed = false;
+  #isClosed: boolean;
   #hasBegun = false;
 
   constructor(reply: FastifyReply, format: StreamFormat, clock: Clock) {
     this.#reply = reply;
     this.#format = format;
     this.#clock = clock;
+    this.#isClosed = reply.raw.destroyed;
     this.#keepAlive = this.#armKeepAlive();
     reply.raw.once('close', () => {
       this.#isClosed = true;

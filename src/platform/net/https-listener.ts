@@ -1,7 +1,7 @@
 // An HTTPS listener for callers that authenticate by certificate.
 // Guarantees: TLS 1.3 only, never resumed. Requests client certificates, which `onRequest` checks, so that it can report the reason. Times
 // and sizes are limited. A flood of connections leaves room for other callers: each address has its share, and known clients have room of
-// their own. An exception ends its connection only.
+// their own. A stream of HTTP/2 takes as much room as a connection. An exception ends its connection only.
 import { constants } from 'node:crypto';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
@@ -13,6 +13,7 @@ import { contain, containEach } from '#platform/exceptions.ts';
 import { senderOf } from '#model/address.ts';
 import { ConnectionRoom, type Guest } from './connection-room.ts';
 import { parseListen } from './health-server.ts';
+import { Http2Sessions } from './http2-sessions.ts';
 import { startListening } from './listen.ts';
 
 /** The address, certificate, limits and handlers of a listener. */
@@ -25,6 +26,8 @@ export interface HttpsOptions {
   timeoutMs: number;
   /** Open connections of unknown callers, and of known clients. */
   most: number;
+  /** Lets clients choose HTTP/2. */
+  offersHttp2?: boolean;
   /** Also called for a request to change the protocol. If it is granted, the socket belongs to the new one, and nothing answers through `response`. */
   onRequest: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
   /** Id of the client that a new connection belongs to, by its certificate; undefined if that is not known yet. */
@@ -47,6 +50,8 @@ export interface HttpsListener {
   close(graceMs: number): Promise<void>;
 }
 
+const largestHeaderBytes = 8192;
+
 /** Rejects with `port_taken` if it cannot listen. */
 export async function openHttpsListener(options: HttpsOptions): Promise<HttpsListener> {
   const { listen, most, next, onRequest, onDropped, timeoutMs } = options;
@@ -60,13 +65,26 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
       headersTimeout: timeoutMs,
       keepAliveTimeout: 5000,
       connectionsCheckingInterval: 500,
-      maxHeaderSize: 8192,
+      maxHeaderSize: largestHeaderBytes,
+      ALPNProtocols: options.offersHttp2 ? ['h2', 'http/1.1'] : ['http/1.1'],
       pauseOnConnect: true,
     },
     containEach('api_request', onRequest),
   );
   const closeUpgraded = takeUpgrades(server, onRequest);
-  const know = limitConnections(server, options);
+  const sessions = new Http2Sessions({
+    timeoutMs,
+    largestHeaderBytes,
+    onRequest: (request, response, stream) => {
+      countStream(request.socket, stream);
+      return onRequest(request, response);
+    },
+    onDropped: (socket, reason) => onDropped(remoteOf(socket), reason),
+  });
+  const [serveHttp1] = server.listeners('secureConnection');
+  const serve = (socket: TLSSocket): unknown => (socket.alpnProtocol === 'h2' ? sessions.serve(socket) : serveHttp1?.call(server, socket));
+  server.removeAllListeners('secureConnection').on('secureConnection', containEach('api_connection', serve));
+  const { countStream, know } = limitConnections(server, options);
   // Also called for failed handshakes.
   const refuse = (error: NodeJS.ErrnoException, socket: Duplex): void => {
     const late = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
@@ -83,7 +101,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     address: { host: address, port },
     know,
     renew: (context) => server.setSecureContext(hardened(context)),
-    close: (graceMs) => close(server, graceMs, closeUpgraded),
+    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded),
   };
 }
 
@@ -112,12 +130,20 @@ function hardened(context: SecureContextOptions): SecureContextOptions {
   return { ...context, minVersion: 'TLSv1.3', secureOptions: constants.SSL_OP_NO_TICKET };
 }
 
+/** A connection and its open streams, which all count for one sender in one room. */
+interface Party {
+  connection: Guest;
+  streams: Set<Guest>;
+  room: ConnectionRoom;
+  sender: string;
+}
+
 /** Also starts only a few handshakes at a time, as each takes about a millisecond and all clients may connect at once. */
-function limitConnections(server: Server, { clientOf, most }: HttpsOptions): HttpsListener['know'] {
+function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
   const [strangers, clients] = [new ConnectionRoom(most), new ConnectionRoom(most)];
   /** By the other side's address and port. */
-  const guests = new Map<string, Guest>();
+  const parties = new Map<string, Party>();
   const [shake] = server.listeners('connection');
   server.removeAllListeners('connection');
   const take = async (socket: Socket): Promise<void> => {
@@ -125,14 +151,15 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions): Htt
     const gone = new AbortController();
     // Not during a TLS callback: Node crashes if the connection disappears during an OpenSSL call.
     const guest: Guest = { isSilent: true, destroy: () => setImmediate(() => socket.destroy()) };
+    const party: Party = { connection: guest, streams: new Set(), room: strangers, sender: senderOf(remoteOf(socket)) };
     const forget = (): void => {
-      for (const room of [strangers, clients]) room.leave(guest);
-      if (guests.get(place) === guest) guests.delete(place);
+      party.room.leave(guest);
+      if (parties.get(place) === party) parties.delete(place);
       gone.abort();
     };
     socket.once('close', contain('api_connection', { destroy: forget }, forget));
-    guests.set(place, guest);
-    const open = strangers.enter(senderOf(remoteOf(socket)), guest);
+    parties.set(place, party);
+    const open = strangers.enter(party.sender, guest);
     // Addresses with few connections do not wait behind the others.
     const turn = turns.add(() => shake?.call(server, socket), { priority: -open, signal: gone.signal });
     await turn.catch((thrown: unknown) => {
@@ -140,18 +167,33 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions): Htt
     });
   };
   const know = (socket: Socket, client: string): void => {
-    const guest = guests.get(placeOf(socket));
-    if (!guest) return;
-    strangers.leave(guest);
-    clients.leave(guest);
-    clients.enter(client, guest);
+    const party = parties.get(placeOf(socket));
+    if (!party) return;
+    for (const guest of [party.connection, ...party.streams]) {
+      party.room.leave(guest);
+      clients.enter(client, guest);
+    }
+    Object.assign(party, { room: clients, sender: client });
+  };
+  const countStream = (socket: Socket, stream: Duplex): void => {
+    const party = parties.get(placeOf(socket));
+    if (!party) return;
+    const guest: Guest = { isSilent: false, destroy: () => party.connection.destroy() };
+    party.streams.add(guest);
+    party.connection.isSilent = false;
+    party.room.enter(party.sender, guest);
+    stream.once('close', () => {
+      party.room.leave(guest);
+      party.streams.delete(guest);
+      party.connection.isSilent = party.streams.size === 0;
+    });
   };
   const secured = (socket: TLSSocket): void => {
     const client = clientOf?.(socket);
     if (client !== undefined) know(socket, client);
   };
   const asked = ({ socket }: IncomingMessage, response: ServerResponse | Duplex): void => {
-    const guest = guests.get(placeOf(socket));
+    const guest = parties.get(placeOf(socket))?.connection;
     if (!guest) return;
     guest.isSilent = false;
     response.once('close', () => (guest.isSilent = true));
@@ -160,7 +202,7 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions): Htt
   server.on('secureConnection', containEach('api_connection', secured));
   server.on('request', contain('api_connection', undefined, asked));
   server.on('upgrade', contain('api_connection', undefined, asked));
-  return know;
+  return { know, countStream };
 }
 
 function placeOf(socket: Socket): string {
@@ -172,11 +214,13 @@ export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }
 
-async function close(server: Server, graceMs: number, closeUpgraded: () => void): Promise<void> {
+async function close(server: Server, sessions: Http2Sessions, graceMs: number, closeUpgraded: () => void): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
+  sessions.close();
   const forced = setTimeout(() => {
     server.closeAllConnections();
+    sessions.destroy();
     closeUpgraded();
   }, graceMs);
   await closed;

@@ -1,7 +1,6 @@
 // Tries a new login at its registry.
 // Guarantees: a deployer causes no request to a loopback or link-local address. No error quotes the login.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
-import type { PersonRole } from '#plan/access/access-roles.ts';
 import { isLoopbackRegistry } from '#plan/access/registry-addresses.ts';
 import { isRegistryHost, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
 import { RegistryClient } from '#registry/client.ts';
@@ -10,11 +9,11 @@ import { parsedObject } from '#registry/protocol.ts';
 const registries = new RegistryClient({ timeoutMs: 10_000 });
 
 /** Why the login could not be checked; undefined if the registry has accepted it. Throws `invalid_argument` if it is invalid or refused. */
-export async function checkLogin(role: PersonRole, registry: string, value: Buffer): Promise<string | undefined> {
+export async function checkLogin(isOperator: boolean, registry: string, value: Buffer): Promise<string | undefined> {
   const login = parsedObject(String(value)) ?? {};
   const problem = isRegistryHost(registry) ? passwordProblem(login) : `${registry} is not the host of a registry`;
   if (problem !== undefined) throw new PhotonError('invalid_argument', problem);
-  if (role === 'deployer' && isLoopbackRegistry(registry)) return 'only an operator can make a controller ask a registry on loopback';
+  if (!isOperator && isLoopbackRegistry(registry)) return 'only an operator can make a controller ask a registry on loopback';
   try {
     const isAsked = await registries.tryLogin(registry, login as unknown as RegistryPassword);
     return isAsked ? undefined : `the registry ${registry} asks for a login only with an image`;

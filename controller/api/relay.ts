@@ -4,13 +4,12 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { HttpsListener } from '#platform/net/https-listener.ts';
 import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
 import { parseRelayPath } from '#api/agent-protocol.ts';
 import { findAgent } from '#api/clients/find-agent.ts';
-import { ClientGate, refuse } from '#api/clients/gate.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 
 export interface RelayOptions {
@@ -19,49 +18,47 @@ export interface RelayOptions {
   random: Random;
   log: Log;
   clusterId: string;
-  /** As that of the listener: unknown callers must not take the room of people. */
-  know: HttpsListener['know'];
 }
 
 const lines = 'application/x-ndjson';
 
 export class AgentRelay {
   readonly #options: RelayOptions;
-  readonly #gate: ClientGate;
   /** This controller's own certificates for people, by role and name. */
   readonly #identities = new Map<string, Promise<ClientIdentity>>();
 
   constructor(options: RelayOptions) {
     this.#options = options;
-    this.#gate = new ClientGate(options);
-  }
-
-  handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    return this.#gate.admit(request, response, (client) => {
-      this.#options.know(request.socket, client.fingerprint_sha256);
-      return this.#pass(client, request, response);
-    });
   }
 
   async close(): Promise<void> {
-    this.#gate.close();
     for (const identity of this.#identities.values()) await identity.then((one) => one.close()).catch(() => undefined);
   }
 
-  async #pass(client: ClientCertificate, { headers, method, url = '' }: IncomingMessage, response: ServerResponse): Promise<void> {
+  /** `identityFor` decides whether the person may ask an agent for a path. Throws only before the response begins. */
+  async pass(
+    { headers, method, url = '' }: IncomingMessage,
+    response: ServerResponse,
+    identityFor: (path: string) => Promise<ClientIdentity>,
+  ): Promise<void> {
     const { clock, clusterId, store } = this.#options;
     const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
-    if (!asked) return refuse(response, 404, 'not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
+    if (!asked) throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
     const gone = new AbortController();
     response.once('close', () => gone.abort());
-    const [server, own] = await Promise.all([findAgent(store, clusterId, asked.nodeId, clock.now()), this.identityOf(client)]);
+    const own = await identityFor(asked.path);
+    const server = await findAgent(store, clusterId, asked.nodeId, clock.now());
     const { response: answer, socket } = await requestUpgrade(
       { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method }) },
       upgradeOf(headers),
     );
     if (socket) return connectBoth(response, answer, socket);
     const type = [lines, 'application/json'].find((one) => one === answer.headers['content-type']) ?? 'text/plain';
-    response.writeHead(answer.statusCode ?? 502, { 'content-type': type, 'x-content-type-options': 'nosniff', connection: 'close' });
+    response.writeHead(answer.statusCode ?? 502, {
+      'content-type': type,
+      'x-content-type-options': 'nosniff',
+      'cache-control': 'no-store',
+    });
     response.flushHeaders();
     // A response that ends early must not look complete.
     await pipeline(answer, response).catch(() => response.destroy());

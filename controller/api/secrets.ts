@@ -17,15 +17,18 @@ import {
 } from '#api/protocol.ts';
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { Assignment, ClientCertificate } from '#model/generated.ts';
+import type { Assignment } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { internalCa, secretTitle } from '#model/secrets.ts';
-import { secretRefusal, secretsOf } from '#plan/secrets/access.ts';
+import { secretsOf } from '#plan/secrets/access.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
 import { loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
+import type { HttpsListener } from '#platform/net/https-listener.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { openLogin } from '#store/secrets/logins.ts';
@@ -33,7 +36,6 @@ import type { Vault } from '#store/secrets/vault.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Refusals } from './handshake-refusals.ts';
 import { checkLogin } from './registry-logins.ts';
-import type { RelayOptions } from './relay.ts';
 import { readBody, readKeyRequest, readSecretsRequest } from './request-body.ts';
 import { denied } from './sign.ts';
 import type { Authority } from '#pki/ca/issue.ts';
@@ -41,7 +43,9 @@ import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
-export interface SecretsApiOptions extends Pick<RelayOptions, 'know'> {
+export interface SecretsApiOptions {
+  /** As that of the listener: unknown callers must not take the room of people. */
+  know: HttpsListener['know'];
   store: Store;
   clock: Clock;
   log: Log;
@@ -71,9 +75,10 @@ export class SecretsApi {
     return this.#gate.admit(request, response, async (client) => {
       this.#options.know(request.socket, client.fingerprint_sha256);
       const body = await readBody(request, secretMessageBytes);
+      const person = { name: client.user, roles: [{ role: client.role }] };
       const answer = await (request.url === paths.masterKey
-        ? this.#options.keys.answer(client, readKeyRequest(body))
-        : this.answer(client, readSecretsRequest(body)));
+        ? this.#options.keys.answer(person, readKeyRequest(body))
+        : this.answer(person, readSecretsRequest(body)));
       response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' }).end(JSON.stringify(answer));
     });
   }
@@ -153,22 +158,20 @@ export class SecretsApi {
   }
 
   /** The caller must authenticate the person, and check the form of the request. */
-  async answer(
-    { role, user }: Pick<ClientCertificate, 'role' | 'user'>,
-    request: SecretsRequest | PublicKeyRequest,
-  ): Promise<SecretsAnswer> {
+  async answer(person: Person, request: SecretsRequest | PublicKeyRequest): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
     if (action === 'root') return { value: (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const refusal = secretRefusal(role, content, ['create', 'set', 'delete'].includes(action));
+    const [user, isOperator] = [person.name, hasRole(person, 'operator')];
+    const refusal = refusalOf(person, { type: 'secret', id: { scope, name }, isChange: ['create', 'set', 'delete'].includes(action) });
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
       throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
     }
     // A read writes an audit record.
-    if (role === 'deployer' && action !== 'version' && action !== 'fingerprints') this.#charge(content.value.length);
+    if (!isOperator && action !== 'version' && action !== 'fingerprints') this.#charge(content.value.length);
     switch (action) {
       case 'version':
         return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
@@ -178,7 +181,7 @@ export class SecretsApi {
       case 'set': {
         const plain = await decryptContent(vault, content);
         const login = loginIn(plain);
-        const unchecked = login && (await checkLogin(role, login.registry, plain.value));
+        const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));
         return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
       }
       case 'read': {

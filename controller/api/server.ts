@@ -24,7 +24,6 @@ import {
   paths,
   type RouteSecretRequest,
 } from '#api/protocol.ts';
-import { isRelayed } from '#api/agent-protocol.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { explainReason, withDetails } from '#model/reasons.ts';
@@ -55,7 +54,7 @@ import { advertised, type Listener, openListener } from './tls-listener.ts';
 import { announce } from '#controller/maintenance/controller-record.ts';
 import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
-import { AgentRelay, type RelayOptions } from './relay.ts';
+import { AgentRelay } from './relay.ts';
 import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { SecretsApi } from './secrets.ts';
 import { KeyApi } from '#controller/keys/key-api.ts';
@@ -118,8 +117,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   let distrust: Controller['distrust'];
   const refusals = new Refusals(options);
   const signing = new Signing({ ...options, known });
-  const know: RelayOptions['know'] = (socket, client) => listener.know(socket, client);
-  const relay = new AgentRelay({ ...options, know });
+  const know: Listener['know'] = (socket, client) => listener.know(socket, client);
+  const relay = new AgentRelay(options);
   const keyring = new Keyring({ ...options, known, isTrusted: () => !distrust });
   await keyring.open();
   const keys = new KeyApi({ ...options, known, isTrusted: () => !distrust, keyring, refusals });
@@ -127,7 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const secrets = new SecretsApi({ ...options, know, refusals, keys, vault });
   const joining = new Joining({ ...options, known }, signing);
   const people = await createPeopleApi({ ...options, know, relay, secrets, keys });
-  const handler = new Handler({ ...options, known, refusals, signing, relay, secrets, keys, joining, people });
+  const handler = new Handler({ ...options, known, refusals, signing, secrets, keys, joining, people });
   const listener: Listener = await openListener({
     ...options,
     names,
@@ -216,7 +215,6 @@ interface HandlerOptions extends ApiOptions {
   refusals: Refusals;
   signing: Signing;
   joining: Joining;
-  relay: AgentRelay;
   secrets: SecretsApi;
   keys: KeyApi;
   people: PeopleApi;
@@ -262,7 +260,6 @@ class Handler {
     const remote = remoteOf(request);
     const log = this.#options.log.child({ request_id: requestId, remote });
     let answer: Answer;
-    if (isRelayed(request.url ?? '')) return this.#options.relay.handle(request, response);
     if (!Object.values<string>(paths).includes(request.url?.split('?')[0] ?? '')) return this.#options.people.handle(request, response);
     if (request.method === 'POST' && (request.url === paths.secrets || request.url === paths.masterKey))
       return this.#options.secrets.handle(request, response);

@@ -6,11 +6,13 @@ import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { ClientCertificate, MasterKeys } from '#model/generated.ts';
+import type { MasterKeys } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { storeUser } from '#plan/access/access-roles.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import type { Person } from '#plan/access/person.ts';
 import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
 import type { Act } from '#store/audit/chain.ts';
@@ -53,10 +55,11 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
-  async answer({ role, user }: Pick<ClientCertificate, 'role' | 'user'>, request: KeyRequest): Promise<KeyAnswer> {
-    if (role !== 'operator' && role !== 'admin') {
+  async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
+    const [user, refusal] = [person.name, refusalOf(person, { type: 'master-key' })];
+    if (refusal !== undefined) {
       this.#options.refusals.note({ actor: user, action: 'master_key_refused', subject: 'master-keys', reason: request.action });
-      throw new PhotonError('api_denied', `this needs the role operator, and you have ${role}`);
+      throw new PhotonError('api_denied', refusal);
     }
     const shares = (request.shares ?? []).map(parseShare);
     switch (request.action) {

@@ -207,7 +207,8 @@ const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409:
 async function refusalOf(response: IncomingMessage, server: AgentServer, limitMs = answerMs): Promise<PhotonError> {
   // Without a readable reason, the status is enough.
   const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
-  const problem = fieldsOf(text)[0]?.['message'];
+  // A controller's own refusal has `detail`.
+  const { detail, message: problem = detail } = fieldsOf(text)[0] ?? {};
   const status = response.statusCode ?? 0;
   const reason = typeof problem === 'string' ? plainText(problem.slice(0, 500)) : 'it gave no reason';
   return new PhotonError(codes[status as keyof typeof codes] ?? 'api_unreachable', `${server.name} answered ${status}: ${reason}`, {

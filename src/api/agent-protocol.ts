@@ -124,11 +124,6 @@ export function relayPath(nodeId: string, path: string): string {
   return path.replace('/v1/', `/v1/nodes/${nodeId}/`);
 }
 
-/** Whether a request to a controller is meant for an agent. Only `parseRelayPath` checks the rest of the path. */
-export function isRelayed(url: string): boolean {
-  return url.startsWith('/v1/nodes/');
-}
-
 /** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =

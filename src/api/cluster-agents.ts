@@ -29,6 +29,8 @@ import { type ImageContent, imagePath, type PushRequest, pushPath } from './imag
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
 type AgentsOptions = Pick<PersonOptions, 'clock' | 'clusterId' | 'store'>;
+/** Throws if the request is not allowed. */
+type IdentityFor = (path: string) => Promise<ClientIdentity>;
 type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
@@ -40,27 +42,34 @@ const deletionMs = 150_000;
 export class ClusterAgents {
   readonly role: PersonRole;
   readonly #options: AgentsOptions;
+  readonly close: () => Promise<void>;
   readonly #mayRelay: boolean;
-  readonly #own: ClientIdentity;
+  readonly #identityFor: IdentityFor;
   /** Nodes that only a controller can reach. */
   readonly #relayed = new Set<string>();
 
-  private constructor(options: AgentsOptions, own: ClientIdentity, role: PersonRole, mayRelay: boolean) {
-    this.#mayRelay = mayRelay;
+  private constructor(options: AgentsOptions, identityFor: IdentityFor, role: PersonRole, close?: () => Promise<void>) {
+    this.#mayRelay = close !== undefined;
     this.role = role;
     this.#options = options;
-    this.#own = own;
+    this.#identityFor = identityFor;
+    this.close = close ?? (() => Promise.resolve());
   }
 
   /** Throws `api_denied` if agents do not know the person's certificate, and the person may not register another. */
   static async open(options: PersonOptions): Promise<ClusterAgents> {
     const { own, role } = await openIdentity(options);
-    return new ClusterAgents(options, own, role, true);
+    return new ClusterAgents(
+      options,
+      () => Promise.resolve(own),
+      role,
+      () => own.close(),
+    );
   }
 
-  /** For a controller, which asks no other one. `own` stays open. */
-  static inController(options: AgentsOptions, own: ClientIdentity, role: PersonRole): ClusterAgents {
-    return new ClusterAgents(options, { ...own, close: () => Promise.resolve() }, role, false);
+  /** For a controller, which asks no other one. */
+  static inController(options: AgentsOptions, identityFor: IdentityFor, role: PersonRole): ClusterAgents {
+    return new ClusterAgents(options, identityFor, role);
   }
 
   logs({ instance_id: id, node_id: nodeId, service }: Instance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]> {
@@ -123,10 +132,6 @@ export class ClusterAgents {
     return this.#channel(nodeId, debugPath(service, id), signal);
   }
 
-  close(): Promise<void> {
-    return this.#own.close();
-  }
-
   async #channel(nodeId: string, path: string, signal: AbortSignal): Promise<WebSocket> {
     const opened = this.#ask(nodeId, path, signal, async function* (request) {
       yield await openChannel(request);
@@ -137,7 +142,7 @@ export class ClusterAgents {
   /** Asks the agent itself, or a controller if the agent can't be reached from here. */
   async *#ask<T>(nodeId: string, path: string, signal: AbortSignal, read: (request: AgentRequest) => AsyncGenerator<T>): AsyncGenerator<T> {
     const { clock, clusterId, store } = this.#options;
-    const own = this.#own;
+    const own = await this.#identityFor(path);
     if (!this.#relayed.has(nodeId)) {
       let isAnswered = false;
       try {

@@ -19,6 +19,7 @@ import { addClusterCommands } from './commands/cluster/index.ts';
 import { type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
+import { addAuthCommands } from './commands/auth.ts';
 import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
@@ -245,6 +246,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const { args, become } = host;
   addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addAuditCommands(program, action);
+  addAuthCommands(program, action);
   addLogsCommand(program, action);
   addPortForwardCommand(program, action.direct);
   addTopCommand(program, action);

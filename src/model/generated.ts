@@ -277,6 +277,7 @@ export interface Records {
   MTLSPolicy?: MTLSPolicy;
   NodeReport?: NodeReport;
   Node?: Node;
+  Quota?: Quota;
   RevokedCertificate?: RevokedCertificate;
   SecretValue?: SecretValue;
   Secret?: Secret;
@@ -2823,6 +2824,23 @@ export interface NodePolicy1 {
    * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
+}
+/**
+ * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Quota".
+ */
+export interface Quota {
+  stack: DnsLabel;
+  /**
+   * CPU in thousandths of a core; absent: no limit.
+   */
+  cpu_millicores?: number;
+  /**
+   * Memory in bytes; absent: no limit.
+   */
+  memory_bytes?: number;
 }
 /**
  * A revoked certificate: key `mtls/revoked/{fingerprint}`.

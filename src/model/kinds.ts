@@ -9,6 +9,7 @@ export interface RecordByKind {
   liveness: t.Liveness;
   service: t.Service;
   grant: t.Grant;
+  quota: t.Quota;
   'service-status': t.ServiceStatus;
   'call-target': t.CallTarget;
   instance: t.ServiceInstance;
@@ -65,6 +66,7 @@ export const kinds = {
   liveness: { title: 'Liveness', schema: 'liveness', path: 'liveness/{node_id}', aliases: [], operator: false },
   service: { title: 'Service', schema: 'service', path: 'services/{name}', aliases: ['services', 'svc', 'job', 'jobs'], operator: true },
   grant: { title: 'Grant', schema: 'grant', path: 'grants/{service}', aliases: ['grants'], operator: true },
+  quota: { title: 'Quota', schema: 'quota', path: 'quotas/{stack}', aliases: ['quotas'], operator: true },
   'service-status': {
     title: 'ServiceStatus',
     schema: 'service-status',

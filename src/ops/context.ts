@@ -1,5 +1,7 @@
 // What every operation gets from its caller, the CLI or an API.
 import type { Clock, Random, Store } from '#platform/ports.ts';
+import type { Service } from '#model/generated.ts';
+import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/doctor/facts.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
@@ -10,6 +12,14 @@ export interface StoreInspector {
   state(): Promise<StoreAccessFacts>;
   /** The people with access; only `user` if that person may not list the others. */
   people(user: string): Promise<StorePerson[]>;
+}
+
+/** What operations need besides the store if the person has a role for stacks. */
+export interface StackView {
+  /** Throws `store_denied` as these writes would, and writes nothing. */
+  checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
+  /** The services that the store hides, on a network of this stack. No result may have more of them than their policies. */
+  neighboursOf(stack: string): Promise<Service[]>;
 }
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */
@@ -24,6 +34,9 @@ export interface OpContext {
   operator: string;
   /** Set if the person reads only these stacks: a record that `store` does not list may still exist. */
   stacks?: readonly string[];
+  /** Absent with direct access: the store then has the role. */
+  person?: Person;
+  stackView?: StackView;
   /** Writes a change together with its audit record: see `commitAudited`. */
   audit: AuditChain;
   /** Ends waits and streams. What was written stays. */

@@ -66,6 +66,9 @@ export { confirmRestore, readRestore, setNodeAddress } from './restore.ts';
 // Upgrades
 export { finishUpgrade, readUpgradeState } from './upgrade.ts';
 
+// Roles
+export { canI, whoAmI } from './auth.ts';
+
 // Policies and audit
 export { listAudit, verifyAudit } from './audit/read.ts';
 export { explainPolicy } from './policies/explain.ts';

@@ -2,6 +2,7 @@
 import { hasCommonVolume, replicasOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service } from '#model/generated.ts';
+import { checkQuotas } from './apply/admission.ts';
 import type { OpContext } from './context.ts';
 import { type Changed, changeRecord, checkChange, readValid } from './records/change.ts';
 
@@ -18,11 +19,14 @@ const apart =
 export async function scaleServices(context: OpContext, { replicas }: { replicas: Record<string, number> }): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
   const noted = new Set<string>();
+  const planned = [];
   for (const [name, count] of requests) {
-    const { record } = await readValid(context, 'service', [name]);
+    const { key, record } = await readValid(context, 'service', [name]);
     checkChange('service', [name], scaled(record, count));
+    planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
     if (count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record)) noted.add(name);
   }
+  await checkQuotas(context, planned);
   const results: Scaled[] = [];
   for (const [name, count] of requests) {
     const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));

@@ -9,6 +9,8 @@ import { addChangesRoute } from './changes.ts';
 import type { ContextParts } from './context.ts';
 import { apiErrorOf } from './errors.ts';
 import { addOperationRoutes } from './operations.ts';
+import { OwnerCache } from './owner-cache.ts';
+import { addRelayRoutes } from './person-agents.ts';
 
 export interface PeopleApi {
   /** Each as `METHOD PATH`. */
@@ -18,9 +20,9 @@ export interface PeopleApi {
   close(): void;
 }
 
-export async function createPeopleApi(given: ContextParts & CallersOptions): Promise<PeopleApi> {
+export async function createPeopleApi(given: Omit<ContextParts, 'owners'> & CallersOptions): Promise<PeopleApi> {
   const { log, random } = given;
-  const options = { ...given, callers: new Callers(given) };
+  const options = { ...given, callers: new Callers(given), owners: new OwnerCache(given) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const error = apiErrorOf(thrown, request, log);
     if (error.status === 401) reply.header('www-authenticate', 'Bearer');
@@ -52,6 +54,11 @@ export async function createPeopleApi(given: ContextParts & CallersOptions): Pro
   });
   addOperationRoutes(app, options);
   addChangesRoute(app, options);
+  addRelayRoutes(app, options);
   await app.ready();
-  return { routes, handle: (request, response) => app.routing(request, response), close: () => options.callers.close() };
+  const close = (): void => {
+    options.callers.close();
+    options.owners.close();
+  };
+  return { routes, handle: (request, response) => app.routing(request, response), close };
 }

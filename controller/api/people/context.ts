@@ -1,7 +1,6 @@
 // The context in which the controller runs an operation for a person.
-// Guarantees: no operation reads a file or an image of the controller's machine.
+// Guarantees: each port has only the person's permissions. No operation reads a file or an image of the controller's machine.
 import type { WebSocket } from 'ws';
-import { ClusterAgents } from '#api/cluster-agents.ts';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
@@ -9,16 +8,15 @@ import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
-import { clusterRoleOf } from '#plan/access/person.ts';
-import type { AgentRelay } from '#controller/api/relay.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
 import type { SecretsApi } from '#controller/api/secrets.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Caller } from './callers.ts';
+import { type AgentAccess, agentsOf } from './person-agents.ts';
+import { storeAccessOf } from './person-store.ts';
 
 /** The controller's own access, which is unlimited. */
-export interface ContextParts extends Pick<OpContext, 'audit' | 'clock' | 'clusterId' | 'random' | 'store'> {
-  relay: AgentRelay;
+export interface ContextParts extends AgentAccess, Pick<OpContext, 'random'> {
   secrets: SecretsApi;
   keys: KeyApi;
 }
@@ -27,23 +25,22 @@ export interface ContextParts extends Pick<OpContext, 'audit' | 'clock' | 'clust
 export type PersonContext = StackContext & ImagesContext & KeysContext & AgentsContext<WebSocket>;
 
 export function contextFor(parts: ContextParts, { person, signal }: Caller): PersonContext {
-  const { audit, clock, clusterId, keys, random, relay, secrets, store } = parts;
-  const client = { user: person.name, role: clusterRoleOf(person) ?? 'viewer' };
+  const { clock, clusterId, keys, random, secrets } = parts;
   const refuse = (what: string): never => {
     throw new PhotonError('unsupported', `the controller can't read ${what} of your machine`);
   };
   return {
-    store,
-    audit,
+    ...storeAccessOf(parts, person),
+    person,
     clusterId,
     clock,
     random,
     signal,
     operator: person.name,
-    openAgents: async () => ClusterAgents.inController(parts, await relay.identityOf(client), client.role),
+    openAgents: () => Promise.resolve(agentsOf(parts, person)),
     openSecrets: () =>
-      Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(client, readSecretsRequest(bodyOf(request))))),
-    askAboutKey: (request) => keys.answer(client, readKeyRequest(bodyOf(request))),
+      Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(bodyOf(request))))),
+    askAboutKey: (request) => keys.answer(person, readKeyRequest(bodyOf(request))),
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };

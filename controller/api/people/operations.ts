@@ -6,13 +6,15 @@ import { mediaTypes, nextCursorHeader, type OperationLine, operationPath } from 
 import { PhotonError } from '#model/errors.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
-import { operationRefusal, type OperationRule, operationRules } from '#plan/access/operations.ts';
+import { refusalOf } from '#plan/access/authorize.ts';
+import { type OperationRule, operationRules } from '#plan/access/operations.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
 import { contextFor, type ContextParts, type PersonContext } from './context.ts';
 import { apiErrorOf } from './errors.ts';
 import { runOnlyOnce } from './idempotency.ts';
 import { type PageQuery, readPage } from './pages.ts';
+import { seeRoles } from './person-store.ts';
 import { ResponseStream } from './response-stream.ts';
 
 export interface OperationsOptions extends ContextParts {
@@ -32,8 +34,8 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
       await callers.admit(request, reply);
-      const refusal = operationRefusal(callers.of(request).person, operationRules[name]);
-      if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: 'To see your roles: photoncloud-ctl auth whoami' });
+      const refusal = refusalOf(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
+      if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
     app.post(operationPath(name), { onRequest: authorize, bodyLimit: largestBodyBytes }, (request, reply) =>
       request.headers.accept?.includes(mediaTypes.lines)

@@ -20,6 +20,7 @@ import type { ClientCertificate, NodePolicy } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { type AgentRequest, type AgentServer, openChannel, readItems, requestUpgrade } from '#api/agent-client.ts';
+import { ClientGate } from '#api/clients/gate.ts';
 import { relayPath, usagePath } from '#api/agent-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { Tunnels } from '#ops/agents/tunnels.ts';
@@ -67,6 +68,7 @@ const servers: Server[] = [];
 let api: AgentApi;
 let controller: HttpsListener;
 let relay: AgentRelay;
+let gate: ClientGate;
 let mirror: Mirror;
 
 function identity() {
@@ -141,13 +143,18 @@ before(async () => {
     ...noFunctions,
   });
   await putNode('n', api.port);
-  relay = new AgentRelay({ ...ports, know: (socket, client) => controller.know(socket, client) });
+  gate = new ClientGate(ports);
+  relay = new AgentRelay(ports);
   controller = await openHttpsListener({
     listen: '127.0.0.1:0',
     context: { cert: own.certPem, key: own.keyPem },
     timeoutMs: patienceMs,
     most: 256,
-    onRequest: (request, response) => relay.handle(request, response),
+    onRequest: (request, response) =>
+      gate.admit(request, response, (client) => {
+        controller.know(request.socket, client.fingerprint_sha256);
+        return relay.pass(request, response, () => relay.identityOf(client));
+      }),
     onDropped: () => undefined,
     next: '',
   });
@@ -158,6 +165,7 @@ before(async () => {
 
 after(async () => {
   mirror.close();
+  gate.close();
   await relay.close();
   await controller.close(0);
   await api.close();

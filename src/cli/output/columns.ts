@@ -362,6 +362,11 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'RELEASED', cell: (r, view) => ageOf(r.released_at, view.nowMs) },
   ],
   grant: grantColumns,
+  quota: [
+    { name: 'STACK', cell: (r) => r.stack },
+    { name: 'CPU', cell: (r) => (r.cpu_millicores === undefined ? '' : `${r.cpu_millicores}m`) },
+    { name: 'MEMORY', cell: (r) => bytesText(r.memory_bytes) },
+  ],
   secret: [
     { name: 'NAME', cell: (r) => r.name },
     { name: 'SCOPE', cell: (r) => r.scope },

@@ -132,6 +132,11 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     lacks === 'revision'
       ? `correct the service, or return to that revision as an operator: photoncloud-ctl rollout undo ${service}`
       : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+  quota_exceeded: (_, { stack }) =>
+    `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
+  quota_needs_resources: (_, { resource }) =>
+    `set it; in a compose file that is deploy.resources.limits.${resource === 'memory_bytes' ? 'memory' : 'cpus'}`,
+  quota_in_use: 'wait until they have ended; drain_s and run.stop_timeout_s limit that time',
   secret_missing: (_, { lacks, ...id }) =>
     lacks === 'secret'
       ? `create it: ${secretCommand('create', id)}`

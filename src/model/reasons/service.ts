@@ -1,4 +1,5 @@
 // Reasons that are about a service: why it has fewer instances than it asks for, and what its rollout waits for.
+import { bytesText } from '#model/bytes.ts';
 import { secretTitle } from '#model/secrets.ts';
 import { row } from './row.ts';
 
@@ -81,6 +82,19 @@ export const serviceReasons = {
   ungranted_writer: row(
     { instance: 'text', volume: 'text' },
     ({ instance, volume }) => `waits until ${instance} has stopped: it still mounts the volume ${volume}, which a grant now reserves`,
+  ),
+  /** `resource`: a field of `resources`. */
+  quota_exceeded: row({ stack: 'text', resource: 'text', quota: 'number', desired: 'number' }, ({ desired, quota, resource, stack }) => {
+    const [name, text] = resource === 'memory_bytes' ? ['memory', bytesText] : ['CPU', (amount: number) => `${amount} millicores`];
+    return `the stack ${stack} would need ${text(desired)} of ${name}, and its quota is ${text(quota)}`;
+  }),
+  quota_needs_resources: row(
+    { stack: 'text', resource: 'text', service: 'text?' },
+    ({ resource, service = 'the service', stack }) => `the stack ${stack} has a quota, so ${service} needs resources.${resource}`,
+  ),
+  quota_in_use: row(
+    { stack: 'text', resource: 'text' },
+    ({ resource, stack }) => `instances that still end use the quota of the stack ${stack} (${resource})`,
   ),
   /** `lacks`: `secret` if there is none of this name, else `version`. Without `version`, the service names none. */
   secret_missing: row({ scope: 'text', name: 'text', lacks: 'text', version: 'text?' }, ({ lacks, version, ...id }) => {

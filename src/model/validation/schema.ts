@@ -14,6 +14,7 @@ import common from '#schemas/common.json' with { type: 'json' };
 import controller from '#schemas/controller.json' with { type: 'json' };
 import event from '#schemas/event.json' with { type: 'json' };
 import grant from '#schemas/grant.json' with { type: 'json' };
+import quota from '#schemas/quota.json' with { type: 'json' };
 import ingressTable from '#schemas/ingress-table.json' with { type: 'json' };
 import instanceReport from '#schemas/instance-report.json' with { type: 'json' };
 import issuedCertificate from '#schemas/issued-certificate.json' with { type: 'json' };
@@ -105,6 +106,7 @@ const files: Record<SchemaFile, unknown> = {
   'store-history': storeHistory,
   volume,
   grant,
+  quota,
   'waiting-machine': waitingMachine,
 };
 

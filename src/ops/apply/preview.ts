@@ -1,5 +1,6 @@
 // Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
 // Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
+import { checkClaims } from './admission.ts';
 import { type Change, type PlannedChange, plannedOf, subjectOf } from './change.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
@@ -7,6 +8,7 @@ import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { clusterPrefix, keyOf } from '#model/keys.ts';
 import { secretKey } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
+import { hasRole } from '#plan/access/person.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
@@ -40,6 +42,10 @@ const maxPasses = 8;
 
 /** Runs the controller's planner with and without the changes, and returns the difference. */
 export async function previewChanges(context: OpContext, changes: readonly Change[], consent: Consent = {}): Promise<Preview> {
+  const { person } = context;
+  // A viewer may preview what it can't write.
+  const isDeployed = ({ record }: Change): boolean => !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
+  await checkClaims(context, changes.filter(isDeployed).map(subjectOf));
   const planned = await planGrants(context, changes.map(subjectOf), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };

@@ -10,6 +10,7 @@ import type { SecretVersionId } from '#model/secrets.ts';
 import { timestamp } from '#model/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { describeProblem } from '#model/validation/problem.ts';
+import { checkClaims, checkQuotas } from '#ops/apply/admission.ts';
 import { changeOf, commitActs } from '#ops/audit/commit.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf } from '#ops/records/read.ts';
@@ -55,8 +56,12 @@ export interface GrantPlan {
 /** `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. */
 export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[] };
 
-/** Writes nothing. Throws `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not cover its service. */
+/**
+ * Writes nothing. Throws as `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a Grant among the subjects does not
+ * cover its service.
+ */
 export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+  await checkQuotas(context, subjects, options.deleted);
   const records = new GrantRecords(context, subjects, options.laterRevisions);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
   for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
@@ -111,8 +116,9 @@ async function checkOthers(records: GrantRecords, own: readonly string[]): Promi
   });
 }
 
-/** As `planGrants`, and throws `GrantNeeded` unless an operator has confirmed every request. */
+/** As `planGrants` and `checkClaims`, and throws `GrantNeeded` unless an operator has confirmed every request. */
 export async function confirmedGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantChange[]> {
+  await checkClaims(context, subjects);
   const { changes, mayGrant, requests } = await planGrants(context, subjects, options);
   if (!mayGrant || requests.some(({ id }) => !options.confirmed?.includes(id))) throw new GrantNeeded(requests, mayGrant);
   return changes;

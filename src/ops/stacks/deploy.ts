@@ -61,6 +61,7 @@ async function* planStack(
     return placed.places;
   });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
+  others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const policies = [...converted.policies, ...policiesBetween(converted.services, others, environment)];
   const desired = { ...converted, services: protectedServices, policies };

@@ -25,6 +25,10 @@ const functions = {
 } as const satisfies Record<string, { rule: keyof NodePolicy | undefined; role: PersonRole }>;
 export type ApiFunction = keyof typeof functions;
 
+export function roleForFunction(asked: ApiFunction): PersonRole {
+  return functions[asked].role;
+}
+
 /** Whether the certificate is valid now. */
 export function isAccepted(client: ClientCertificate, revocation: RevokedCertificate | undefined, nowMs: number): boolean {
   return (parseTimestamp(client.expires_at) ?? 0) > nowMs && !(revocation && isRefused(revocation, nowMs));

@@ -1,11 +1,12 @@
 // What each operation needs in the API. Pure.
 // Guarantees: the controller does not compile if an operation has no row.
-import { type PersonRole, personRoles } from './access-roles.ts';
-import { clusterRoleOf, type Person } from './person.ts';
+import type { PersonRole } from './access-roles.ts';
 
 export interface OperationRule {
   /** The role with the fewest rights that may call it. What it reads and writes is checked too. */
   role: PersonRole;
+  /** The role for a stack is enough. */
+  forStacks?: true;
   changes?: true;
   /** Its input or its result has a secret. */
   isSecret?: true;
@@ -13,82 +14,86 @@ export interface OperationRule {
 
 export const operationRules = {
   // Records
-  applyDocuments: { role: 'deployer', changes: true },
-  diffDocuments: { role: 'viewer' },
-  putRecord: { role: 'deployer', changes: true },
-  readForEdit: { role: 'viewer' },
-  writeEdit: { role: 'deployer', changes: true },
-  deleteRecords: { role: 'deployer', changes: true },
-  describeRecords: { role: 'viewer' },
-  getRecords: { role: 'viewer' },
-  listRecords: { role: 'viewer' },
-  completeName: { role: 'viewer' },
-  watchRecords: { role: 'viewer' },
-  followEvents: { role: 'viewer' },
-  listEvents: { role: 'viewer' },
+  applyDocuments: { role: 'deployer', forStacks: true, changes: true },
+  diffDocuments: { role: 'viewer', forStacks: true },
+  putRecord: { role: 'deployer', forStacks: true, changes: true },
+  readForEdit: { role: 'viewer', forStacks: true },
+  writeEdit: { role: 'deployer', forStacks: true, changes: true },
+  deleteRecords: { role: 'deployer', forStacks: true, changes: true },
+  describeRecords: { role: 'viewer', forStacks: true },
+  getRecords: { role: 'viewer', forStacks: true },
+  listRecords: { role: 'viewer', forStacks: true },
+  completeName: { role: 'viewer', forStacks: true },
+  watchRecords: { role: 'viewer', forStacks: true },
+  followEvents: { role: 'viewer', forStacks: true },
+  listEvents: { role: 'viewer', forStacks: true },
 
   // Explaining
   diagnoseCluster: { role: 'viewer' },
-  clusterStatus: { role: 'viewer' },
-  listProblems: { role: 'viewer' },
-  explainSubject: { role: 'viewer' },
-  explainPolicy: { role: 'viewer' },
-  suggestMissingPolicies: { role: 'viewer' },
-  listAudit: { role: 'viewer' },
+  clusterStatus: { role: 'viewer', forStacks: true },
+  listProblems: { role: 'viewer', forStacks: true },
+  explainSubject: { role: 'viewer', forStacks: true },
+  explainPolicy: { role: 'viewer', forStacks: true },
+  suggestMissingPolicies: { role: 'viewer', forStacks: true },
+  listAudit: { role: 'viewer', forStacks: true },
   verifyAudit: { role: 'viewer' },
+
+  // Roles
+  canI: { role: 'viewer', forStacks: true },
+  whoAmI: { role: 'viewer', forStacks: true },
 
   // Grants
   addGrant: { role: 'operator', changes: true },
-  listGrants: { role: 'viewer' },
+  listGrants: { role: 'viewer', forStacks: true },
   readForRevocation: { role: 'viewer' },
   revokeGrant: { role: 'operator', changes: true },
 
   // Secrets and registry logins
-  deleteSecret: { role: 'deployer', changes: true },
-  listSecrets: { role: 'viewer' },
-  readPublicKey: { role: 'viewer' },
-  secretHistory: { role: 'viewer' },
-  setSecret: { role: 'deployer', changes: true, isSecret: true },
-  showSecret: { role: 'deployer', isSecret: true },
-  listLogins: { role: 'viewer' },
-  loginRegistry: { role: 'deployer', changes: true, isSecret: true },
-  logoutRegistry: { role: 'deployer', changes: true },
+  deleteSecret: { role: 'deployer', forStacks: true, changes: true },
+  listSecrets: { role: 'viewer', forStacks: true },
+  readPublicKey: { role: 'viewer', forStacks: true },
+  secretHistory: { role: 'viewer', forStacks: true },
+  setSecret: { role: 'deployer', forStacks: true, changes: true, isSecret: true },
+  showSecret: { role: 'deployer', forStacks: true, isSecret: true },
+  listLogins: { role: 'viewer', forStacks: true },
+  loginRegistry: { role: 'deployer', forStacks: true, changes: true, isSecret: true },
+  logoutRegistry: { role: 'deployer', forStacks: true, changes: true },
 
   // Rollouts
-  pauseRollout: { role: 'deployer', changes: true },
-  restartService: { role: 'deployer', changes: true },
-  resumeRollout: { role: 'deployer', changes: true },
-  rolloutHistory: { role: 'viewer' },
-  rolloutStatus: { role: 'viewer' },
-  undoRollout: { role: 'deployer', changes: true },
-  scaleServices: { role: 'deployer', changes: true },
-  waitGone: { role: 'viewer' },
-  waitServices: { role: 'viewer' },
+  pauseRollout: { role: 'deployer', forStacks: true, changes: true },
+  restartService: { role: 'deployer', forStacks: true, changes: true },
+  resumeRollout: { role: 'deployer', forStacks: true, changes: true },
+  rolloutHistory: { role: 'viewer', forStacks: true },
+  rolloutStatus: { role: 'viewer', forStacks: true },
+  undoRollout: { role: 'deployer', forStacks: true, changes: true },
+  scaleServices: { role: 'deployer', forStacks: true, changes: true },
+  waitGone: { role: 'viewer', forStacks: true },
+  waitServices: { role: 'viewer', forStacks: true },
 
   // Jobs
-  listJobs: { role: 'viewer' },
-  listRuns: { role: 'viewer' },
-  runOnce: { role: 'deployer', changes: true, isSecret: true },
-  followJobOutput: { role: 'viewer' },
-  readJobOutput: { role: 'viewer' },
-  runJob: { role: 'deployer', changes: true },
-  stopRun: { role: 'deployer', changes: true },
-  waitRun: { role: 'viewer' },
+  listJobs: { role: 'viewer', forStacks: true },
+  listRuns: { role: 'viewer', forStacks: true },
+  runOnce: { role: 'deployer', forStacks: true, changes: true, isSecret: true },
+  followJobOutput: { role: 'viewer', forStacks: true },
+  readJobOutput: { role: 'viewer', forStacks: true },
+  runJob: { role: 'deployer', forStacks: true, changes: true },
+  stopRun: { role: 'deployer', forStacks: true, changes: true },
+  waitRun: { role: 'viewer', forStacks: true },
 
   // Stacks
-  restartStack: { role: 'deployer', changes: true },
-  rollbackStack: { role: 'deployer', changes: true },
-  selectServices: { role: 'viewer' },
-  stackVariables: { role: 'deployer', isSecret: true },
-  startStack: { role: 'deployer', changes: true },
-  stopStack: { role: 'deployer', changes: true },
-  convertBundle: { role: 'viewer' },
-  deleteStack: { role: 'deployer', changes: true },
-  deployStack: { role: 'deployer', changes: true },
-  diffStack: { role: 'viewer' },
-  waitDeployed: { role: 'viewer' },
-  listStacks: { role: 'viewer' },
-  stackStatus: { role: 'viewer' },
+  restartStack: { role: 'deployer', forStacks: true, changes: true },
+  rollbackStack: { role: 'deployer', forStacks: true, changes: true },
+  selectServices: { role: 'viewer', forStacks: true },
+  stackVariables: { role: 'deployer', forStacks: true, isSecret: true },
+  startStack: { role: 'deployer', forStacks: true, changes: true },
+  stopStack: { role: 'deployer', forStacks: true, changes: true },
+  convertBundle: { role: 'viewer', forStacks: true },
+  deleteStack: { role: 'deployer', forStacks: true, changes: true },
+  deployStack: { role: 'deployer', forStacks: true, changes: true },
+  diffStack: { role: 'viewer', forStacks: true },
+  waitDeployed: { role: 'viewer', forStacks: true },
+  listStacks: { role: 'viewer', forStacks: true },
+  stackStatus: { role: 'viewer', forStacks: true },
 
   // Certificates
   addFirstCa: { role: 'admin', changes: true },
@@ -97,13 +102,13 @@ export const operationRules = {
   checkCaRotation: { role: 'operator' },
   checkNoCa: { role: 'operator' },
   startCaRotation: { role: 'admin', changes: true },
-  findCertificates: { role: 'viewer' },
-  listCertificates: { role: 'viewer' },
+  findCertificates: { role: 'viewer', forStacks: true },
+  listCertificates: { role: 'viewer', forStacks: true },
   renewCertificates: { role: 'operator', changes: true },
   revokeCertificates: { role: 'operator', changes: true },
   verifyCertificate: { role: 'viewer' },
-  listHostCertificates: { role: 'viewer' },
-  readInternalRoot: { role: 'viewer' },
+  listHostCertificates: { role: 'viewer', forStacks: true },
+  readInternalRoot: { role: 'viewer', forStacks: true },
 
   // Nodes
   deleteNode: { role: 'operator', changes: true },
@@ -131,27 +136,20 @@ export const operationRules = {
   readUpgradeState: { role: 'viewer' },
 
   // Through agents
-  findDebugInstance: { role: 'viewer' },
-  findRunningInstances: { role: 'viewer' },
-  pushImage: { role: 'deployer', changes: true },
-  readFailedOutput: { role: 'viewer' },
-  readLastOutput: { role: 'viewer' },
-  readLogs: { role: 'viewer' },
-  findTunnelDestination: { role: 'viewer' },
-  listUsage: { role: 'viewer' },
-  watchUsage: { role: 'viewer' },
+  findDebugInstance: { role: 'viewer', forStacks: true },
+  findRunningInstances: { role: 'viewer', forStacks: true },
+  pushImage: { role: 'deployer', forStacks: true, changes: true },
+  readFailedOutput: { role: 'viewer', forStacks: true },
+  readLastOutput: { role: 'viewer', forStacks: true },
+  readLogs: { role: 'viewer', forStacks: true },
+  findTunnelDestination: { role: 'viewer', forStacks: true },
+  listUsage: { role: 'viewer', forStacks: true },
+  watchUsage: { role: 'viewer', forStacks: true },
 
   // Volumes
-  bindVolume: { role: 'operator', changes: true },
-  releaseVolumes: { role: 'operator', changes: true },
-  deleteVolume: { role: 'operator', changes: true },
-  listVolumes: { role: 'viewer' },
-  showVolume: { role: 'viewer' },
+  bindVolume: { role: 'operator', forStacks: true, changes: true },
+  releaseVolumes: { role: 'operator', forStacks: true, changes: true },
+  deleteVolume: { role: 'operator', forStacks: true, changes: true },
+  listVolumes: { role: 'viewer', forStacks: true },
+  showVolume: { role: 'viewer', forStacks: true },
 } as const satisfies Record<string, OperationRule>;
-
-/** Why the person may not call an operation; undefined if it is allowed. */
-export function operationRefusal(person: Person, { role: needed }: OperationRule): string | undefined {
-  const role = clusterRoleOf(person);
-  if (role !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed)) return undefined;
-  return `this needs the role ${needed}, and you have ${role ?? 'none'}`;
-}

@@ -13,7 +13,23 @@ export interface Person {
   roles: readonly RoleBinding[];
 }
 
-/** The highest role that holds for the whole cluster. */
-export function clusterRoleOf({ roles }: Person): PersonRole | undefined {
-  return personRoles.findLast((role) => roles.some((one) => one.role === role && one.stack === undefined));
+/** The highest role that holds for this stack; without one, for the whole cluster. */
+export function roleIn({ roles }: Person, stack?: string): PersonRole | undefined {
+  return personRoles.findLast((role) => roles.some((one) => one.role === role && (one.stack === undefined || one.stack === stack)));
+}
+
+/** Whether the person has at least this role for the stack; without one, for the whole cluster. */
+export function hasRole(person: Person, needed: PersonRole, stack?: string): boolean {
+  const role = roleIn(person, stack);
+  return role !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed);
+}
+
+/** The stacks for which the person has a binding with at least this role. */
+export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
+  return roles.flatMap(({ role, stack }) => (stack !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed) ? stack : []));
+}
+
+/** For any stack. */
+export function highestRoleOf({ roles }: Person): PersonRole {
+  return personRoles.findLast((role) => roles.some((one) => one.role === role)) ?? 'viewer';
 }

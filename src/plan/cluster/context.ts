@@ -19,6 +19,7 @@ import type { ClusterSnapshot, ImageQuestion } from './state/snapshot.ts';
 import { type Reserved } from '#plan/access/reserved.ts';
 import type { Service } from '#model/generated.ts';
 import { joinGroupsOf } from './placement/join-groups.ts';
+import { StackQuotas } from './services/quotas.ts';
 import { reservedIn } from './services/reserved.ts';
 
 /** Shared by all parts of the cluster planner, which add their actions to it. */
@@ -30,6 +31,7 @@ export interface PlanContext {
   /** Services without a virtual address, and why. */
   unaddressed: ReadonlyMap<string, Explained>;
   reserved: Reserved;
+  quotas: StackQuotas;
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
   /** The other services that `run.join` connects with this one. */
@@ -59,6 +61,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     nodes,
     unaddressed: findUnaddressed(snapshot),
     reserved: reservedIn(snapshot.tables),
+    quotas: new StackQuotas(snapshot.tables),
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
     joinedWith: (service) => groups.get(service) ?? [],

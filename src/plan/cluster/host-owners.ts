@@ -15,7 +15,7 @@ export interface HostOwner {
 export type Statuses = ReadonlyMap<string, Entry<ServiceStatus>>;
 
 /** The wildcard that matches a name: Caddy's `*` is one label. */
-const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
+export const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
 
 /** Returns a function that names the owner of a host name if that is another stack. */
 export function settleHosts(

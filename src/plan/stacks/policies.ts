@@ -9,12 +9,16 @@ export function isCalled(service: Service): boolean {
   return hasEveryPort(service) || calledProtocolOf(service) !== undefined;
 }
 
+export function policyIdOf(source: string, target: string): string {
+  return shortened(`${source}-to-${target}`, 63);
+}
+
 /** The policy that allows these calls; none if nothing can call the target. */
 export function allowing(source: Service, target: Service, environment: Environment): MTLSPolicy[] {
   if (!isCalled(target)) return [];
   const names = { source_service: source.name, target_service: target.name };
   const owner = source.stack === undefined ? {} : { stack: source.stack };
-  return [{ policy_id: shortened(`${source.name}-to-${target.name}`, 63), environment, ...names, access: 'allow', ...owner }];
+  return [{ policy_id: policyIdOf(source.name, target.name), environment, ...names, access: 'allow', ...owner }];
 }
 
 /** The policies in both directions between the services of a stack and those of other stacks. */

@@ -8,6 +8,8 @@ import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
 
+const withOwnAdvice = ['grant_missing', 'secret_missing', 'quota_exceeded', 'quota_needs_resources', 'quota_in_use'];
+
 /** Adds the run to the answer; false if it has no record. */
 export function explainRun(why: Why, service: string, id: string): boolean {
   const { answer, context, plan, tables } = why;
@@ -58,9 +60,7 @@ function blockPlanned(why: Why, { deadline, run_id: id, service }: JobRun, { det
   const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
   const task = details?.['task'];
   const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
-  const advice =
-    none?.advice ??
-    (task === undefined && !['grant_missing', 'secret_missing'].includes(reason) && job ? dependencyAdvice(why, job) : undefined);
+  const advice = none?.advice ?? (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
   why.block(what, explained, { retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }

@@ -181,7 +181,14 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
   );
 }
 
-const startReasons: ReadonlySet<string> = new Set(['no_node', 'node_unfit', 'waiting_for_dependency']);
+const startReasons: ReadonlySet<string> = new Set([
+  'no_node',
+  'node_unfit',
+  'waiting_for_dependency',
+  'quota_exceeded',
+  'quota_needs_resources',
+  'quota_in_use',
+]);
 
 /** Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is an obstacle. */
 function blockPrevious(why: Why, name: string, revision: string): boolean {

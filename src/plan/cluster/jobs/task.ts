@@ -69,6 +69,13 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     waitFor(step, task, `instance ${previous} of the deleted run with the same id has not ended yet`);
     return false;
   }
+  const start = { service, resources: from.spec.resources };
+  const overQuota = context.quotas.wait(start);
+  if (overQuota) {
+    step.waits.push(overQuota);
+    report.blocked.push({ slot: task.index, ...overQuota });
+    return false;
+  }
   const subject = { service: service.name, slot: task.index, run: from.spec.run };
   const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
   const homeless = whyNoNodeForData(home);
@@ -85,6 +92,7 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   const ports = takePorts(use, service, from.spec);
   if (!ports) return false;
   step.left--;
+  context.quotas.add(start);
   context.fleet().count(use.view.id, service.name, from.spec.resources, 1);
   const attempts = task.attempts + 1;
   const id = newInstanceId(context, service.name, task.index, `${run.run_id}/${attempts}`);

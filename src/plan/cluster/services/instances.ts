@@ -168,8 +168,17 @@ export function newInstanceId(context: PlanContext, service: string, slot: numbe
   for (let attempt = 0; ; attempt++) {
     const digest = sha256Hex(`${context.snapshot.nonce}/${service}/${slot}/${revision}/${attempt}`).slice(0, 6);
     const tail = `-${slot}-${digest}`;
-    const id = `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+    const id = idWith(service, tail);
     const key = context.key('instance', service, id);
     if (!taken?.has(id) && !context.snapshot.tables.invalid.has(key)) return id;
   }
+}
+
+function idWith(service: string, tail: string): string {
+  return `${service.slice(0, 63 - tail.length).replace(/-+$/, '')}${tail}`;
+}
+
+/** Whether `newInstanceId` can give this id to the service. */
+export function isInstanceIdOf(service: string, id: string): boolean {
+  return id === idWith(service, /-\d+-[0-9a-f]{6}$/.exec(id)?.[0] ?? '-');
 }

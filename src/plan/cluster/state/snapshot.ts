@@ -19,6 +19,8 @@ export interface ClusterTables {
   readonly liveness: Map<string, Entry<t.Liveness>>;
   readonly services: Map<string, Entry<t.Service>>;
   readonly grants: Map<string, Entry<t.Grant>>;
+  /** By stack. */
+  readonly quotas: Map<string, Entry<t.Quota>>;
   /** By `secretKey`. */
   readonly secrets: Map<string, Entry<t.Secret>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
@@ -167,6 +169,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     liveness: new Map(),
     services: new Map(),
     grants: new Map(),
+    quotas: new Map(),
     secrets: new Map(),
     statuses: new Map(),
     targets: new Map(),
@@ -237,6 +240,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       return;
     case 'grant':
       tables.grants.set(parsed.entry.record.service, parsed.entry);
+      return;
+    case 'quota':
+      tables.quotas.set(parsed.entry.record.stack, parsed.entry);
       return;
     case 'secret':
       tables.secrets.set(secretKey(parsed.entry.record), parsed.entry);
@@ -357,6 +363,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'liveness') tables.liveness.delete(node);
   else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
   else if (kind === 'grant') tables.grants.delete(service);
+  else if (kind === 'quota') tables.quotas.delete(ids['stack'] ?? '');
   else if (kind === 'secret') tables.secrets.delete(secretKey({ scope: ids['scope'] ?? '', name: ids['name'] ?? '' }));
   else if (kind === 'service-status') tables.statuses.delete(service);
   else if (kind === 'call-target') tables.targets.delete(service);

@@ -33,7 +33,10 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
     const found = (isGranted(one) && intruderBeside(one, work, nowMs)) || targetOf(one, join.service, work);
     const isLost = hasLost(one, work, nowMs);
     if (typeof found !== 'string') return { ...one, joining: { target: found, isLost } };
-    return { ...one, joining: { isLost }, refusal: one.refusal ?? reasonOf('join_waits', { service: join.service, problem: found }) };
+    // As `Local`: the compiler cannot intersect all reasons with all reasons.
+    const local: Local = one;
+    const refusal = local.refusal ?? reasonOf('join_waits', { service: join.service, problem: found });
+    return { ...local, joining: { isLost }, refusal } as One;
   });
 }
 

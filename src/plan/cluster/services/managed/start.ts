@@ -51,6 +51,7 @@ export function start(pass: Pass, slot: number, reason: string): void {
   const place = findPlace(pass, slot, previous, home);
   if (!place) return;
   managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
+  managed.context.quotas.add({ service: managed.service, slot, resources: managed.decision.target.spec.resources });
   pass.budget.starts--;
   for (const view of previous.gone) pass.deletedBySuccessor.add(view);
   create(managed, slot, place, previous, reason);
@@ -74,9 +75,10 @@ function waitsForBudget(pass: Pass): boolean {
   return true;
 }
 
-/** Whether `after` or a missing grant blocks the start of a slot; if so, records the reason. */
+/** Whether `after`, a missing grant or a quota blocks the start of a slot; if so, records the reason. */
 export function waitsForDependency({ blocked, managed }: Pass, slot: number): boolean {
-  const dependency = managed.dependency();
+  const { context, decision, service } = managed;
+  const dependency = managed.dependency() ?? context.quotas.wait({ service, slot, resources: decision.target.spec.resources });
   if (dependency) blocked.push({ slot, ...dependency });
   return dependency !== undefined;
 }

@@ -1,0 +1,94 @@
+// The agents, as one person may ask them: through an operation, or through the relay.
+// Guarantees: both ways decide on the path that the agent gets, with the agent's own parsers. An answer about all stacks loses what the
+// person may not see.
+import type { FastifyInstance } from 'fastify';
+import type { WebSocket } from 'ws';
+import { ownPrograms, parseArchivePath, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
+import type { ClientIdentity } from '#api/clients/register.ts';
+import { ClusterAgents } from '#api/cluster-agents.ts';
+import { parseDebugPath } from '#api/debug-protocol.ts';
+import { parseImagePath } from '#api/image-protocol.ts';
+import { parseTunnelPath } from '#api/tunnel-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import { keyOf } from '#model/keys.ts';
+import type { Agents } from '#ops/agents/context.ts';
+import type { OpContext } from '#ops/context.ts';
+import { type AgentCall, refusalOf } from '#plan/access/authorize.ts';
+import { highestRoleOf, type Person } from '#plan/access/person.ts';
+import type { AgentRelay } from '#controller/api/relay.ts';
+import type { Callers } from './callers.ts';
+import { type RootAccess, seeRoles } from './person-store.ts';
+
+export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
+  relay: AgentRelay;
+}
+
+/** Undefined if agents have no such path. `isFiltered`: the caller filters lists. */
+function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
+  if (path === usagePath) return { function: 'usage', isFiltered };
+  const archive = parseArchivePath(path);
+  if (archive) return { function: 'archives', volume: archive.volume };
+  const volumes = parseVolumesPath(path);
+  if (volumes) return volumes.name === undefined ? { function: 'usage', isFiltered } : { function: 'volumes', volume: volumes.name };
+  // The id of an image is the hash of its content.
+  if (parseImagePath(path)) return { function: 'push', isFiltered: true };
+  const tunnel = parseTunnelPath(path);
+  const beside = tunnel ?? parseDebugPath(path);
+  if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
+  const [logs, gone] = [parseLogsPath(path), parseGonePath(path)];
+  if (logs?.service === ownPrograms || gone === ownPrograms) return { function: 'program_logs' };
+  if (logs) return { function: 'logs', service: logs.service, instance: logs.instanceId };
+  return gone === undefined ? undefined : { function: 'logs', isFiltered };
+}
+
+/** The certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
+async function identityFor(access: AgentAccess, person: Person, path: string, isFiltered = false): Promise<ClientIdentity> {
+  const { clusterId, owners, relay, store } = access;
+  const call = callOf(path, isFiltered);
+  if (!call) throw new PhotonError('not_found', 'agents answer no such request');
+  const { function: asked, service = '' } = call;
+  const hasGrant = (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
+  const refusal = await owners.decide(person, (facts) => refusalOf(person, { type: 'agent', ...call, hasGrant }, facts));
+  if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
+  // Agents know no stacks. They check the role once more, and their node's policy.
+  return relay.identityOf({ user: person.name, role: highestRoleOf(person) });
+}
+
+/** Also for websockets: the listener passes their requests on like all others. */
+export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { callers: Callers }): void {
+  const { callers, relay } = access;
+  for (const method of ['GET', 'DELETE'])
+    app.route({
+      method,
+      url: '/v1/nodes/:node/*',
+      onRequest: callers.admit,
+      handler: async (request, reply) => {
+        await relay.pass(request.raw, reply.raw, (path) => identityFor(access, callers.of(request).person, path));
+        reply.hijack();
+      },
+    });
+}
+
+export function agentsOf(access: AgentAccess, person: Person): Agents<WebSocket> {
+  const agents = ClusterAgents.inController(access, (path) => identityFor(access, person, path, true), highestRoleOf(person));
+  const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
+    access.owners.decide(person, (facts) => all.filter((one) => refusalOf(person, { type: 'agent', ...about(one) }, facts) === undefined));
+  return {
+    role: agents.role,
+    goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ service }) => ({ function: 'logs', service })),
+    volumes: async (...given) => shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
+    usage: async (...given) => {
+      const load = await agents.usage(...given);
+      return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
+    },
+    logs: (...given) => agents.logs(...given),
+    deleteVolume: (...given) => agents.deleteVolume(...given),
+    keepImage: (...given) => agents.keepImage(...given),
+    pushImage: (...given) => agents.pushImage(...given),
+    sendArchive: (...given) => agents.sendArchive(...given),
+    checkTunnel: (...given) => agents.checkTunnel(...given),
+    openTunnel: (...given) => agents.openTunnel(...given),
+    openDebug: (...given) => agents.openDebug(...given),
+    close: () => agents.close(),
+  };
+}

@@ -1,0 +1,377 @@
+// Attacks of people with a role for one stack on the records of the others, through the store and through operations.
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import type { MTLSPolicy, Service } from '#model/generated.ts';
+import { clusterPrefix, deployerPrefix, idFields, keyOf, secretsPrefix } from '#model/keys.ts';
+import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
+import * as ops from '#ops/index.ts';
+import { testWrite } from '#ops/records/write-access.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { isAllowed, type PersonRole, personRoles, storeRoles } from '#plan/access/access-roles.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
+import { recordRules } from '#plan/access/record-rules.ts';
+import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import type { Store, WatchEvent } from '#platform/ports.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { overriding } from '#store/overriding.ts';
+import { OwnerCache } from './owner-cache.ts';
+import { storeAccessOf } from './person-store.ts';
+
+const key = (kind: Kind, ...ids: string[]): string => keyOf('demo', kind, ...ids);
+const ofShop = (role: PersonRole): RoleBinding => ({ role, stack: 'shop' });
+const mounting = (source: string, more = {}) => ({ image: 'app:1', volumes: [{ source, target: '/data', ...more }] });
+const shop = (name: string, more: Partial<Service> = {}): Service => serviceOf(`shop-${name}`, { stack: 'shop', ...more });
+const policy = (source: string, target: string, more: Partial<MTLSPolicy> = {}): MTLSPolicy => ({
+  policy_id: `${source}-to-${target}`,
+  environment: 'test',
+  source_service: source,
+  target_service: target,
+  access: 'allow',
+  ...more,
+});
+
+const tcp = { protocol: 'tcp', ports: { tcp: 80 } } as const;
+
+/** Everything of other stacks has `hidden` in its name. */
+const services = [
+  shop('web', { networks: ['shop_default', 'proxy'], routes: [{ host: 'shop.example' }], run: mounting('common', { read_only: true }) }),
+  serviceOf('hidden-web', {
+    stack: 'hidden',
+    networks: ['hidden_default', 'proxy'],
+    aliases: ['cms'],
+    routes: [{ host: 'a.hidden.example' }, { host: '*.all-hidden.example' }],
+  }),
+  serviceOf('hidden-tcp', { stack: 'hidden', protocol: 'tcp', ports: { tcp: 5432 }, routes: [{ listen: 5432 }] }),
+  serviceOf('hidden-db', { stack: 'hidden', run: { ...mounting('hidden_data'), publish: [{ host_port: 8080, port: 80 }] } }),
+  serviceOf('shop-eu-hidden', { stack: 'shop-eu' }),
+  serviceOf('shop-hidden', { run: mounting('shop_hidden') }),
+];
+
+let settled: ModelCluster | undefined;
+
+/** A cluster in which the controller and the agents have done their work. */
+async function start(t: TestContext, wrap = (store: Store): Store => store) {
+  if (!settled) {
+    settled = new ModelCluster();
+    settled.addNode('a', { roles: ['ingress'] });
+    for (const service of services) settled.put('service', service);
+    settled.settle();
+  }
+  const root = opContext();
+  const lease = await root.store.leaseGrant(60);
+  const records = [...settled.store].map(([path, { value }]) => ({
+    type: 'put' as const,
+    key: path.replace('/test/', '/demo/'),
+    value: value.replace('"cluster_id":"test"', '"cluster_id":"demo"').replace(/(?<="observed_mod_revision":)\d+/, '2'),
+    lease,
+  }));
+  assert.equal((await root.store.transact([], records)).revision, 2);
+  const store = wrap(root.store);
+  const owners = new OwnerCache({ ...root, store, log: silentLog });
+  t.after(() => owners.close());
+  const as = (...roles: RoleBinding[]) => {
+    const person = { name: 'eve', roles };
+    const directories = {
+      measure: assert.fail,
+      read: assert.fail,
+      isMissing: () => Promise.resolve(false),
+      writers: () => Promise.resolve([]),
+    };
+    const ports = { directories, openAgents: () => assert.fail() };
+    return { ...root, ...storeAccessOf({ ...root, store, owners }, person), ...ports, person, operator: 'a forged name' };
+  };
+  /** The message of the refusal; undefined if it was written. */
+  const write = async (roles: RoleBinding[], path: string, record?: object): Promise<string | undefined> => {
+    const expect = (await root.store.get(path)).kv?.modRevision ?? 0;
+    const outcome = await as(...roles).audit.commit(
+      { writes: [{ key: path, expect, ...(record && { value: JSON.stringify(record) }) }] },
+      [],
+    );
+    if (outcome.status === 'done') return undefined;
+    assert.ok(outcome.status === 'failed' && outcome.error.code === 'store_denied', JSON.stringify(outcome));
+    assert.equal((await root.store.get(path)).kv?.modRevision ?? 0, expect);
+    return outcome.error.message;
+  };
+  return { root, as, write };
+}
+
+const sourcesOf = (...records: object[]) => ({
+  sources: [{ file: 'a.json', text: records.map((one) => JSON.stringify(one)).join('\n---\n') }],
+});
+const documentOf = (service: Service): object => ({ kind: 'Service', ...service });
+
+function stackOf(text: string) {
+  const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
+  return { stack: 'shop', bundle: { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files } };
+}
+
+test('a role for the cluster reads and writes each kind as with direct access, apart from logins and the audit', async (t) => {
+  const { as, root } = await start(t);
+  const succeeds = (attempt: Promise<unknown>) => attempt.then(Boolean, () => false);
+  for (const kind of Object.keys(kinds) as Kind[]) {
+    const [path, { toRead, toWrite }] = [key(kind, ...idFields(kind).map(() => 'x')), recordRules[kind]];
+    // Only this prefix is filtered for a role for the cluster.
+    if (toRead) assert.equal((kinds[kind] as KindInfo).root, 'secrets');
+    if (!(await root.store.get(path)).kv) await putAs(root, path, {});
+    for (const role of personRoles) {
+      const [{ store }, direct] = [as({ role }), storeRoles('demo', { kind: 'operator', role })];
+      const reads = await succeeds(store.get(path).then(({ kv }) => kv));
+      assert.equal(reads, toRead ? toRead === role : isAllowed(direct, path, false), `${role} reads ${kind}`);
+      const writes = await succeeds(testWrite(store, [path]).then(() => true));
+      assert.equal(writes, toWrite ? toWrite === role : isAllowed(direct, path, true), `${role} writes ${kind}`);
+    }
+  }
+  const { store } = as({ role: 'admin' });
+  const denied = { code: 'store_denied' };
+  await assert.rejects(store.list(''), denied);
+  await assert.rejects(store.get(keyOf('other', 'cluster')), denied);
+  await assert.rejects(testWrite(store, [keyOf('other', 'service', 'web')]), denied);
+  await assert.rejects(store.transact([], [{ type: 'delete', key: key('service', 'a'), end: 'z' }]), denied);
+  await assert.rejects(store.compact(1), denied);
+  assert.ok(!(await store.list(secretsPrefix('demo'))).kvs.some((kv) => kv.key === key('api-request', 'x', 'x')));
+});
+
+test('a role for a stack shows nothing of other stacks: not in a list, a watch, the audit or an explanation', async (t) => {
+  const { as, root } = await start(t);
+  const at = '2026-12-01T00:00:00Z';
+  const calls = ['shop-web', 'hidden-db'].map((target) => ({ source: 'ingress', target, last_seen: at }));
+  await putAs(root, key('calls', 'a'), { node_id: 'a', since: at, updated_at: at, calls });
+  await putAs(root, key('tls-report', 'a'), { node_id: 'a', hosts: [{ host: 'a.hidden.example' }, { host: 'shop.example' }] });
+  await putAs(root, key('node', 'b'), { node_id: 'b', ip: '10.0.0.9', volumes: ['hidden_data', 'shop_hidden', 'shop_own'] });
+  for (const name of ['hidden-web', 'shop-hidden', 'shop-web']) await ops.restartService(root, { service: name });
+  for (const scope of ['hidden', 'shop', '_'])
+    await ops.setSecret(root, { name: `${scope}/${scope === '_' ? 'hidden' : 'key'}`, value: 'eA==' });
+  for (const kind of Object.keys(kinds) as Kind[])
+    if (
+      idFields(kind).length > 0 &&
+      !['node', 'liveness', 'controller', 'node-certificate', 'ingress', 'calls', 'tls-report'].includes(kind)
+    )
+      await putAs(root, key(kind, ...idFields(kind).map(() => 'hidden-web2')), { service: 'hidden-web2' });
+  const context = as(ofShop('admin'));
+  const { store } = context;
+  const { promise: watched, resolve } = Promise.withResolvers<WatchEvent[]>();
+  const events: WatchEvent[] = [];
+  const last = await putAs(root, key('quota', 'shop'), { stack: 'shop' });
+  const watch = store.watch(clusterPrefix('demo'), 1, {
+    onEvents: (some, revision) => void (events.push(...some) && revision >= last && resolve(events)),
+    onEnd: () => assert.fail('the watch ended'),
+  });
+  t.after(() => watch.cancel());
+  const seen = {
+    watch: await watched,
+    list: await store.list(clusterPrefix('demo')),
+    keys: await store.list(clusterPrefix('demo'), { keysOnly: true }),
+    deployer: await store.list(deployerPrefix('demo')),
+    audit: await ops.listAudit(context, {}),
+    status: await ops.clusterStatus(context),
+    why: await ops.explainSubject(context, { subject: 'shop-web' }),
+    node: await ops.explainSubject(context, { subject: 'node/a' }),
+  };
+  for (const [name, result] of Object.entries(seen)) {
+    assert.doesNotMatch(JSON.stringify(result), /hidden/, name);
+    assert.match(JSON.stringify(result), name === 'node' ? /1 instance on it/ : /shop-web/, name);
+  }
+  assert.match(JSON.stringify(seen.list), /shop_own/);
+  assert.equal((await store.get(key('service', 'shop-hidden'))).kv, undefined);
+  await assert.rejects(store.list(secretsPrefix('demo')), { code: 'store_denied' });
+  await assert.rejects(ops.explainSubject(context, { subject: 'hidden-web' }), { code: 'not_found' });
+  assert.deepEqual((await as().store.list(clusterPrefix('demo'))).kvs, []);
+});
+
+test('with the filtered view, why, status and diff say the same about a service as with the whole one', async (t) => {
+  const { as } = await start(t);
+  const change = sourcesOf(documentOf(shop('new')));
+  const [whole, limited] = await Promise.all(
+    [as({ role: 'deployer' }), as(ofShop('deployer'))].map(async (context) => {
+      const { actions, blocked, due_anyway: due } = await ops.diffDocuments(context, change);
+      const { findings } = await ops.clusterStatus(context);
+      return {
+        why: await ops.explainSubject(context, { subject: 'shop-web' }),
+        findings: findings.filter(({ stack }) => stack === 'shop'),
+        diff: { actions: actions.map(({ kind }) => kind), blocked, due },
+      };
+    }),
+  );
+  assert.deepEqual(limited, whole);
+});
+
+test('a new service of another stack is hidden also while the cache of owners is behind', async (t) => {
+  const { as, root } = await start(t, (store) => overriding(store, { watch: () => ({ cancel: () => undefined }) }));
+  const { store } = as(ofShop('viewer'));
+  await store.list(clusterPrefix('demo'));
+  await putAs(root, key('service', 'shop-us-web'), serviceOf('shop-us-web', { stack: 'shop-us' }));
+  await putAs(root, key('service-status', 'shop-us-web'), {});
+  assert.equal((await store.get(key('service-status', 'shop-us-web'))).kv, undefined);
+});
+
+test('a deployer of a stack claims nothing of another, and keeps what an operator has given it', async (t) => {
+  const { write } = await start(t);
+  const put = (service: Service) => write([ofShop('deployer')], key('service', service.name), service);
+  const run = { image: 'app:1' };
+  const attacks: [Service, RegExp][] = [
+    [shop('x', { routes: [{ host: 'a.hidden.example', path: '/x' }] }), /host name a.hidden.example is in use/],
+    [shop('x', { routes: [{ host: '*.hidden.example' }] }), /host name .* is in use/],
+    [shop('x', { routes: [{ host: 'b.all-hidden.example' }] }), /host name .* is in use/],
+    [shop('x', { ...tcp, routes: [{ listen: 5432 }] }), /port 5432\/tcp is in use/],
+    [shop('x', { ...tcp, routes: [{ listen: 8080 }] }), /port 8080\/tcp is in use/],
+    [shop('x', { run: { ...run, publish: [{ host_port: 5432, port: 80 }] } }), /port 5432\/tcp is in use/],
+    [shop('x', { run: { ...run, host_port: 8080 } }), /port 8080\/tcp is in use/],
+    [shop('x', { run: mounting('hidden_data', { read_only: true }) }), /volume hidden_data must begin/],
+    [shop('x', { run: mounting('shop-eu_data') }), /volume shop-eu_data must begin/],
+    [shop('x', { run: mounting('shop_hidden') }), /volume shop_hidden is in use/],
+    [shop('x', { run: mounting('common') }), /volume common must begin/],
+    [shop('x', { run: { ...run, image_volumes: 'hidden_db' } }), /volume hidden_db.at.\* must begin/],
+    [shop('x', { networks: ['hidden_default'] }), /network hidden_default must begin/],
+    [shop('x', { networks: ['unused'] }), /network unused must begin/],
+    [shop('x', { networks: ['proxy'], aliases: ['cms'] }), /name cms on the network proxy is in use/],
+    [shop('cms', { networks: ['proxy'] }), /name cms on the network proxy is in use/],
+    [shop('x', { run: { ...run, join: { service: 'shop-eu-hidden', pid: true } } }), /not a service of its stack/],
+    [shop('hidden'), /outside the stacks/],
+    [shop('eu-hidden'), /outside the stacks/],
+    [shop('eu-new'), /outside the stacks/],
+    [serviceOf('hidden-new', { stack: 'hidden' }), /outside the stacks/],
+    [serviceOf('shop-x'), /it has no stack/],
+    [serviceOf('shop-web'), /it has no stack/],
+    [serviceOf('shop-us-web', { stack: 'shop-us' }), /its stack is shop-us/],
+    [{ ...shop('x'), name: 'hidden-web' }, /outside the stacks/],
+    [{ ...shop('x'), replicas: -1 }, /it is invalid/],
+  ];
+  for (const [service, expected] of attacks) assert.match((await put(service)) ?? 'written', expected, JSON.stringify(service));
+  assert.match((await write([ofShop('deployer')], key('service', 'hidden-web'))) ?? '', /outside the stacks/);
+  const both = [ofShop('deployer'), { role: 'deployer', stack: 'shop-eu' } as const];
+  assert.match((await write(both, key('service', 'shop-eu-hidden'), shop('eu-hidden'))) ?? '', /would move/);
+  const reader = [{ role: 'viewer' } as const, { role: 'viewer', stack: 'hidden' } as const, ofShop('deployer')];
+  assert.match((await write(reader, key('service', 'hidden-web'))) ?? '', /outside the stacks/);
+  for (const service of [
+    ...services.slice(0, 1).map((one) => ({ ...one, restart: 1 })),
+    shop('a', {
+      networks: ['proxy', 'shop_back'],
+      routes: [{ host: 'shop.example', path: '/a' }, { host: 'new.example' }],
+    }),
+    shop('tcp', { ...tcp, routes: [{ listen: 5433 }] }),
+    shop('b', { run: { ...mounting('shop_data'), image_volumes: 'shop_b' } }),
+    shop('c', { run: mounting('common', { read_only: true }) }),
+  ])
+    assert.equal(await put(service), undefined);
+});
+
+test('the stack of the target decides about a policy, unless both are on one network', async (t) => {
+  const { root, write } = await start(t);
+  const put = (one: MTLSPolicy) => write([ofShop('deployer')], key('policy', one.policy_id), one);
+  const stack = 'shop';
+  for (const attack of [
+    policy('shop-web', 'hidden-db', { stack }),
+    policy('shop-web', 'shop-eu-hidden', { stack }),
+    policy('shop-web', '*', { policy_id: 'shop-all', stack }),
+    policy('*', '*', { policy_id: 'shop-all', access: 'deny' }),
+    policy('*', 'hidden-web', { policy_id: 'shop-all', stack }),
+    policy('shop-web', 'hidden-web', { stack, mode: 'disabled' }),
+    policy('shop-web', 'hidden-web'),
+    policy('hidden-web', 'hidden-db', { stack: 'hidden' }),
+    policy('shop-web', 'shop-db', { policy_id: 'hidden-web-to-hidden-db' }),
+    policy('shop-web', 'shop-db', { stack: 'hidden' }),
+  ])
+    assert.notEqual(await put(attack), undefined, JSON.stringify(attack));
+  for (const own of [
+    policy('shop-web', 'shop-db', { stack }),
+    policy('*', 'shop-web', { policy_id: 'shop-closed', access: 'deny' }),
+    policy('shop-web', 'hidden-web', { stack }),
+    policy('hidden-web', 'shop-web', { stack: 'hidden' }),
+  ]) {
+    assert.equal(await put(own), undefined);
+    assert.equal(await write([ofShop('deployer')], key('policy', own.policy_id)), undefined);
+  }
+  for (const given of [policy('shop-web', 'hidden-db', { access: 'deny' }), policy('*', 'shop-web', { policy_id: 'strict' })]) {
+    await putAs(root, key('policy', given.policy_id), given);
+    assert.match((await write([ofShop('admin')], key('policy', given.policy_id))) ?? '', /belongs to the cluster/);
+  }
+});
+
+test('no role for a stack writes a grant, a quota, an instance, a certificate or the audit', async (t) => {
+  const { root, write } = await start(t);
+  const roles = [ofShop('admin')];
+  for (const kind of Object.keys(kinds) as Kind[]) {
+    if (['service', 'policy', 'job-run', 'volume', 'instance'].includes(kind)) continue;
+    for (const id of ['shop', 'shop-web']) assert.ok(await write(roles, key(kind, ...idFields(kind).map(() => id)), {}), kind);
+  }
+  const instance = { service: 'shop-web', instance_id: 'x', node_id: 'a', ip: '127.0.0.1', port: 2379, state: 'ready' };
+  assert.match((await write(roles, key('instance', 'shop-web', 'x'), instance)) ?? '', /names an address/);
+  const volume = { service: 'shop-web', slot: '1', node_id: 'a', sources: ['hidden_data'], created_at: '2026-12-01T00:00:00Z' };
+  assert.match((await write(roles, key('volume', 'shop-web', '1'), volume)) ?? '', /hidden_data is outside/);
+  assert.equal(await write(roles, key('volume', 'shop-web', '1'), { ...volume, sources: ['shop_data'] }), undefined);
+  assert.match((await write([ofShop('deployer')], key('volume', 'shop-web', '1'))) ?? '', /needs the role operator/);
+  await putAs(root, key('job-run', 'hidden-db', 'x'), {});
+  assert.match((await write(roles, key('job-run', 'hidden-db', 'x'))) ?? '', /outside the stacks/);
+  const certificate = { fingerprint_sha256: 'a'.repeat(64), user: 'eve', role: 'admin', expires_at: '2099-01-01T00:00:00Z' };
+  assert.match((await write([{ role: 'operator' }], key('client-certificate', 'a'.repeat(64)), certificate)) ?? '', /needs the role admin/);
+});
+
+test('guards and failed transactions reveal nothing, and a write cannot be aimed at a later revision', async (t) => {
+  const race: (() => Promise<unknown>)[] = [];
+  const { as, root } = await start(t, (store) =>
+    overriding(store, { get: async (path) => store.get(path).finally(() => (path.endsWith('shop-x') ? race.pop()?.() : undefined)) }),
+  );
+  const { audit, store } = as(ofShop('deployer'));
+  const denied = { code: 'store_denied' };
+  for (const name of ['hidden-web', 'hidden-absent', 'shop-hidden']) {
+    const guards = [{ key: key('service', name), modRevision: 0 }];
+    await assert.rejects(store.transact(guards, []), denied);
+    assert.equal((await audit.commit({ writes: [], guards }, [])).status, 'failed');
+  }
+  await assert.rejects(store.transact([{ key: key('ingress', 'a'), value: '{}' }], []), denied);
+  const { current } = await store.transact([{ key: key('ingress', 'a'), modRevision: 0 }], []);
+  assert.doesNotMatch(current.get(key('ingress', 'a'))?.value ?? 'hidden', /hidden/);
+  const write = { key: key('service', 'shop-x'), value: JSON.stringify(shop('x')) };
+  const attempts = [
+    async (expect: number) => (await audit.commit({ writes: [{ ...write, expect }] }, [])).status === 'done',
+    async () => (await store.transact([], [{ type: 'put', ...write }])).succeeded,
+  ];
+  for (const attempt of attempts) {
+    const { revision } = await root.store.transact([], [{ type: 'delete', key: write.key }]);
+    race.push(() => putAs(root, write.key, serviceOf('shop-x')));
+    await store.list(clusterPrefix('demo'));
+    assert.equal(await attempt(revision + 1).catch(() => false), false);
+    assert.equal((await root.store.get(write.key)).kv?.value, JSON.stringify(serviceOf('shop-x')));
+  }
+});
+
+test('a deployer of a stack deploys it with the policies of a common network, and the audit has the real name', async (t) => {
+  const { as, root } = await start(t);
+  const context = as(ofShop('deployer'));
+  const web = 'services:\n  web: {image: "app:1", networks: [proxy], volumes: ["data:/data"], expose: [80]}\n';
+  const rest = 'networks: {proxy: {external: true}}\nvolumes: {data: {}}\n';
+  const { result } = await collect(ops.deployStack(context, stackOf(web + rest)));
+  assert.deepEqual(result.map(({ action, id }) => `${id} ${action}`).sort(), [
+    'hidden-web-to-shop-web created',
+    'shop-web updated',
+    'shop-web-to-hidden-web created',
+  ]);
+  assert.deepEqual(new Set((await ops.listAudit(root, {})).map(({ actor }) => actor)), new Set(['eve']));
+  const { revision } = await root.store.get(key('cluster'));
+  const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
+  for (const operation of [ops.diffStack, ops.deployStack])
+    await assert.rejects(collect<unknown, unknown>(operation(context, attack)), /you may not write service\/shop-evil: the port 8080/);
+  assert.equal((await root.store.get(key('cluster'))).revision, revision);
+  const { result: deleted } = await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
+  assert.deepEqual(
+    deleted.map(({ action }) => action),
+    ['deleted', 'deleted', 'deleted'],
+  );
+});
+
+test('apply, deploy and scale refuse what exceeds a quota', async (t) => {
+  const { as, root } = await start(t);
+  const context = as(ofShop('deployer'));
+  const quota = sourcesOf({ kind: 'Quota', stack: 'shop', memory_bytes: 2 ** 30 });
+  await assert.rejects(ops.applyDocuments(context, quota), /needs the role operator for the cluster/);
+  await ops.applyDocuments(root, quota);
+  const sized = (replicas: number) => sourcesOf(documentOf(shop('a', { replicas, resources: { memory_bytes: 2 ** 29 } })));
+  const exceeded = /the stack shop would need 1.5 GiB of memory, and its quota is 1 GiB; nothing was written/;
+  await assert.rejects(ops.applyDocuments(context, sized(3)), exceeded);
+  await ops.applyDocuments(context, sized(2));
+  await assert.rejects(ops.scaleServices(context, { replicas: { 'shop-a': 3 } }), exceeded);
+  await assert.rejects(
+    collect(ops.deployStack(context, stackOf('services: {b: {image: "app:1"}}'))),
+    /shop-b needs resources.memory_bytes/,
+  );
+});

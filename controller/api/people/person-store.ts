@@ -1,0 +1,233 @@
+// The store and the audit, as one person may use them. The controller is root in the store, so these are all that an operation gets.
+// Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed transaction, and no guard can
+// test it. A write is decided on the very revision that it replaces. Each act has the person as its actor.
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { clusterPrefix, deployerPrefix, parseKey } from '#model/keys.ts';
+import type { OpContext, StackView } from '#ops/context.ts';
+import { nameOf } from '#ops/records/kinds.ts';
+import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
+import { type Person, roleIn, stacksWith } from '#plan/access/person.ts';
+import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
+import type { AuditChain } from '#store/audit/chain.ts';
+import { guardOf, holds, operationOf } from '#store/commit.ts';
+import type { OwnerCache } from './owner-cache.ts';
+
+/** The controller's own access, which is unlimited. */
+export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'store'> {
+  owners: OwnerCache;
+}
+
+export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
+
+type Current = TransactionResult['current'];
+
+export function storeAccessOf(root: RootAccess, person: Person): Pick<OpContext, 'audit' | 'stackView' | 'stacks' | 'store'> {
+  const access = new PersonStore(root, person);
+  const refuse = (): Promise<never> => Promise.reject(new PhotonError('store_denied', 'only the controller manages its store'));
+  const store: Store = {
+    get: (key) => access.get(key),
+    list: (prefix, options) => access.list(prefix, options),
+    watch: (prefix, fromRevision, handlers) => access.watch(prefix, fromRevision, handlers),
+    transact: (guards, operations) => access.transact(guards, operations),
+    leaseGrant: refuse,
+    leaseKeepAlive: refuse,
+    leaseTimeToLive: refuse,
+    leaseRevoke: refuse,
+    compact: refuse,
+    close: () => Promise.resolve(),
+  };
+  const stacks = stacksWith(person, 'viewer');
+  return {
+    store,
+    audit: { commit: (group, acts) => access.commit(group, acts), close: () => Promise.resolve() },
+    ...(stacks.length > 0 && { stackView: access }),
+    ...(!roleIn(person) && { stacks }),
+  };
+}
+
+class PersonStore implements StackView {
+  readonly #root: RootAccess;
+  readonly #person: Person;
+
+  constructor(root: RootAccess, person: Person) {
+    this.#root = root;
+    this.#person = person;
+  }
+
+  async get(key: string): ReturnType<Store['get']> {
+    const isWhole = this.#readsAll(key);
+    const { kv, revision } = await this.#root.store.get(key);
+    return { kv: kv && !isWhole ? (await this.#shown([kv]))[0] : kv, revision };
+  }
+
+  async list(prefix: string, { keysOnly = false, revision }: Parameters<Store['list']>[1] = {}): ReturnType<Store['list']> {
+    const isWhole = this.#readsAll(prefix);
+    // The value can decide.
+    const found = await this.#root.store.list(prefix, { keysOnly: keysOnly && isWhole, ...(revision !== undefined && { revision }) });
+    if (isWhole) return found;
+    const kvs = await this.#shown(found.kvs);
+    return { kvs: keysOnly ? kvs.map((kv) => ({ ...kv, value: '' })) : kvs, revision: found.revision };
+  }
+
+  watch(prefix: string, fromRevision: number, handlers: WatchHandlers): { cancel(): void } {
+    try {
+      if (this.#readsAll(prefix)) return this.#root.store.watch(prefix, fromRevision, handlers);
+    } catch (thrown) {
+      const ending = setImmediate(() => handlers.onEnd({ reason: 'denied', message: asPhotonError(thrown).message }));
+      return { cancel: () => clearImmediate(ending) };
+    }
+    let isOpen = true;
+    let queue = Promise.resolve();
+    const cancel = (): void => {
+      isOpen = false;
+      watch.cancel();
+    };
+    const end: WatchHandlers['onEnd'] = (why) => {
+      if (!isOpen) return;
+      cancel();
+      handlers.onEnd(why);
+    };
+    const inTurn = (deliver: () => Promise<void> | void): void => {
+      queue = queue.then(deliver).catch((thrown: unknown) => end({ reason: 'lost', message: asPhotonError(thrown).message }));
+    };
+    const watch = this.#root.store.watch(prefix, fromRevision, {
+      onEvents: (events, revision) =>
+        inTurn(async () => {
+          const shown = await this.#root.owners.decide(this.#person, (facts) => this.#shownEvents(events, facts), revision);
+          if (isOpen) handlers.onEvents(shown, revision);
+        }),
+      onEnd: (why) => inTurn(() => end(why)),
+    });
+    return { cancel };
+  }
+
+  async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
+    const { current, revision } = await this.#authorize(guards, operations);
+    // An empty value only tests the permission, and was not checked.
+    if (operations.some((one) => one.type === 'put' && one.value === '')) return { succeeded: false, revision, current: new Map() };
+    const guarded = new Set(guards.map(({ key }) => key));
+    if (!guards.every((guard) => !current.has(guard.key) || holds(guard, current.get(guard.key))))
+      return { succeeded: false, revision, current: await this.#shownOf(current) };
+    // Holds as the guards of these keys do now.
+    const decided = [...current].map(([key, kv]) => ({ key, modRevision: kv?.modRevision ?? 0 }));
+    const result = await this.#root.store.transact([...guards.filter(({ key }) => !current.has(key)), ...decided], operations);
+    return { ...result, current: await this.#shownOf(new Map([...result.current].filter(([key]) => guarded.has(key)))) };
+  }
+
+  readonly commit: AuditChain['commit'] = async (group, acts) => {
+    try {
+      const { guards = [], writes } = group;
+      if (writes.some(({ value }) => value === '')) throw new PhotonError('invalid_record', 'a record is empty');
+      const { current } = await this.#authorize(guards, writes.map(operationOf));
+      const isStale = writes.some((write) => current.has(write.key) && !holds(guardOf(write), current.get(write.key)));
+      const own = acts.map((act) => ({ ...act, actor: this.#person.name }));
+      const outcome = isStale ? ({ status: 'conflict', current } as const) : await this.#root.audit.commit(group, own);
+      return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;
+    } catch (thrown) {
+      return { status: 'failed', error: asPhotonError(thrown) };
+    }
+  };
+
+  async checkWrites(writes: readonly { key: string; value: string }[]): Promise<void> {
+    await this.#authorize(
+      [],
+      writes.map(({ key, value }) => ({ type: 'put', key, value })),
+    );
+  }
+
+  neighboursOf(stack: string): ReturnType<StackView['neighboursOf']> {
+    const person = this.#person;
+    const isHidden = (other: string | undefined): boolean => !roleIn(person, other);
+    const own = { ...person, roles: person.roles.filter((one) => one.stack === stack) };
+    return this.#root.owners.decide(person, (facts) =>
+      scopeOf(own, 'viewer', facts)
+        .neighbours()
+        .filter((one) => isHidden(one.stack)),
+    );
+  }
+
+  /** Whether no record below the prefix is hidden. Throws `store_denied` if the store would, so that unknown is not taken for absent. */
+  #readsAll(prefix: string): boolean {
+    const { clusterId, owners } = this.#root;
+    if ([clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)))) return roleIn(this.#person) !== undefined;
+    if (refusalOf(this.#person, { type: 'read', key: prefix }, owners.facts) === undefined) return false;
+    throw new PhotonError('store_denied', `you may not read ${this.#nameOf(prefix)}`, { next: seeRoles });
+  }
+
+  #view(kv: KeyValue, facts: AccessFacts): KeyValue | undefined {
+    const { key, value } = kv;
+    if (refusalOf(this.#person, { type: 'read', key, value }, facts) !== undefined) return undefined;
+    const redact = redactionOf(this.#person, key, facts);
+    if (!redact) return kv;
+    let redacted: string | undefined;
+    // The stream of changes reads no value.
+    return {
+      ...kv,
+      get value() {
+        return (redacted ??= redact(value));
+      },
+    };
+  }
+
+  #shown(kvs: readonly KeyValue[]): Promise<KeyValue[]> {
+    const revision = kvs.reduce((newest, { modRevision }) => Math.max(newest, modRevision), 0);
+    return this.#root.owners.decide(this.#person, (facts) => kvs.flatMap((kv) => this.#view(kv, facts) ?? []), revision);
+  }
+
+  #shownEvents(events: readonly WatchEvent[], facts: AccessFacts): WatchEvent[] {
+    return events.flatMap((event) => {
+      const kv = this.#view(event.kv, facts);
+      return kv === event.kv ? event : kv ? { ...event, kv } : [];
+    });
+  }
+
+  async #shownOf(current: Current): Promise<Current> {
+    const shown = await this.#shown([...current.values()].flatMap((kv) => kv ?? []));
+    return new Map([...current.keys()].map((key) => [key, shown.find((kv) => kv.key === key)]));
+  }
+
+  /** Returns the records on which it decided; none if the role for the cluster was enough. Throws `store_denied`. */
+  async #authorize(guards: readonly Guard[], operations: readonly Operation[]): Promise<{ current: Current; revision: number }> {
+    const { owners, store } = this.#root;
+    const person = this.#person;
+    const current: Current = new Map();
+    let revision = 0;
+    const denied = (verb: string, key: string, why: string): PhotonError =>
+      new PhotonError('store_denied', `you may not ${verb} ${this.#nameOf(key)}: ${why}`, { next: seeRoles });
+    const firstRefusal = (who: Person, facts: AccessFacts): PhotonError | undefined => {
+      for (const operation of operations) {
+        const { key } = operation;
+        const after = operation.type === 'put' ? operation.value : undefined;
+        const why =
+          operation.type === 'delete' && operation.end !== undefined
+            ? 'only the controller deletes ranges'
+            : refusalOf(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
+        if (why !== undefined) return denied('write', key, why);
+      }
+      for (const { key, ...condition } of guards) {
+        if ('value' in condition && redactionOf(who, key, facts)) return denied('compare', key, 'you see only a part of it');
+        const isWritten = operations.some((one) => one.key === key);
+        const why = isWritten ? undefined : refusalOf(who, { type: 'read', key, value: current.get(key)?.value }, facts);
+        if (why !== undefined) return denied('compare', key, why);
+      }
+      return undefined;
+    };
+    const ofCluster = { ...person, roles: person.roles.filter(({ stack }) => stack === undefined) };
+    let refusal = firstRefusal(ofCluster, owners.facts);
+    if (refusal && ofCluster.roles.length < person.roles.length) {
+      for (const key of new Set([...guards, ...operations].map((one) => one.key))) {
+        const found = await store.get(key);
+        current.set(key, found.kv);
+        revision = found.revision;
+      }
+      refusal = await owners.decide(person, (facts) => firstRefusal(person, facts));
+    }
+    if (refusal) throw refusal;
+    return { current, revision };
+  }
+
+  #nameOf(key: string): string {
+    const parsed = parseKey(this.#root.clusterId, key);
+    return parsed ? nameOf(parsed.kind, Object.values(parsed.ids)) : key;
+  }
+}

@@ -1,0 +1,51 @@
+// Refuses changes before the first of them is written. The planner and the API enforce the same rules later.
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Quota, Service } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import type { AnyRecord, Kind } from '#model/kinds.ts';
+import type { ReasonCode } from '#model/reasons.ts';
+import { nextStep } from '#model/reasons/advice.ts';
+import type { OpContext } from '#ops/context.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
+import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
+
+interface Planned {
+  kind: Kind;
+  key: string;
+  record: AnyRecord;
+  before: AnyRecord | undefined;
+}
+
+function changedOf(planned: readonly Planned[]): Planned[] {
+  return planned.filter(({ before, record }) => !sameJson(before, record));
+}
+
+/** Throws `store_denied` if a role for stacks does not allow one of the changes. */
+export async function checkClaims({ stackView }: OpContext, planned: readonly Planned[]): Promise<void> {
+  await stackView?.checkWrites(changedOf(planned).map(({ key, record }) => ({ key, value: encodeRecord(record) })));
+}
+
+/** Throws `invalid_argument` if a stack would exceed its quota. `deleted`: the services that the same operation deletes. */
+export async function checkQuotas(context: OpContext, planned: readonly Planned[], deleted: readonly string[] = []): Promise<void> {
+  const services = changedOf(planned).flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
+  if (stacks.size === 0) return;
+  const stored = async <R>(kind: Kind): Promise<R[]> =>
+    (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as R | undefined) ?? []);
+  const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
+  const quotas = new Map([...(await stored<Quota>('quota')), ...given].map((quota) => [quota.stack, quota]));
+  const concerned = [...quotas.values()].filter(({ stack }) => stacks.has(stack));
+  if (concerned.length === 0) return;
+  const before = await stored<Service>('service');
+  const replaced = new Set([...deleted, ...services.map(({ name }) => name)]);
+  const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];
+  for (const quota of concerned) {
+    const isMember = ({ stack }: Service): boolean => stack === quota.stack;
+    const refusal = changeBeyondQuota(quota, before.filter(isMember), after.filter(isMember));
+    if (!refusal) continue;
+    throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
+      next: nextStep(refusal.reason as ReasonCode, {}, refusal.details),
+    });
+  }
+}

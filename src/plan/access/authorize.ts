@@ -1,0 +1,159 @@
+// Decides everything that a person asks of a controller. Pure.
+// Guarantees: what no rule allows is refused. A role for the cluster allows no more than with direct access to the store, the agents and
+// the secrets: their tables decide here too. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
+import { encodeRecord, parseEntry } from '#model/entry.ts';
+import { isObject } from '#model/json.ts';
+import { clusterIn, leaderKey, parseKey } from '#model/keys.ts';
+import type { AnyRecord } from '#model/kinds.ts';
+import { type SecretId, stackOfScope } from '#model/secrets.ts';
+import { isInstanceIdOf } from '#plan/cluster/services/instances.ts';
+import { secretRefusal } from '#plan/secrets/access.ts';
+import { isAllowed, type PersonRole, roleToWrite, storeRoles } from './access-roles.ts';
+import { type ApiFunction, roleForFunction } from './api-access.ts';
+import type { OperationRule } from './operations.ts';
+import { Owners } from './owners.ts';
+import { hasRole, type Person, roleIn, stacksWith } from './person.ts';
+import { type RecordRule, recordRules } from './record-rules.ts';
+import { StackScope } from './stack-scope.ts';
+
+/** A request to an agent. Without `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */
+export interface AgentCall {
+  function: ApiFunction;
+  service?: string;
+  instance?: string;
+  volume?: string;
+  /** The answer says nothing about a stack, or the controller removes what the person may not see. */
+  isFiltered?: boolean;
+  /** The service has, or may have, access to its machine. */
+  hasGrant?: boolean;
+}
+
+export type Request =
+  /** Without `stack`: for any stack of the person. */
+  | { type: 'operation'; rule: OperationRule; stack?: string | undefined }
+  /** Without `value`: whether it may know that the record is absent. */
+  | { type: 'read'; key: string; value?: string | undefined }
+  /** Without `after`, a deletion. An empty one asks whether any value could be written. */
+  | { type: 'write'; key: string; before: string | undefined; after: string | undefined }
+  | ({ type: 'agent' } & AgentCall)
+  | { type: 'secret'; id: SecretId; isChange: boolean }
+  | { type: 'master-key' };
+
+/** Requests about records and agents need it. */
+export interface AccessFacts {
+  clusterId: string;
+  owners: Owners;
+}
+
+const noFacts: AccessFacts = { clusterId: '', owners: new Owners() };
+
+/** Why the person may not make the request; undefined if it is allowed. */
+export function refusalOf(person: Person, request: Request, facts: AccessFacts = noFacts): string | undefined {
+  switch (request.type) {
+    case 'operation': {
+      const { rule, stack } = request;
+      if (!rule.forStacks) return lackOf(person, rule.role);
+      return stack === undefined && stacksWith(person, rule.role).length > 0 ? undefined : lackOf(person, rule.role, stack);
+    }
+    case 'read':
+      return mayRead(person, request, facts) ? undefined : 'your roles do not show it';
+    case 'write':
+      return writeRefusal(person, request, facts);
+    case 'agent':
+      return agentRefusal(person, request, facts);
+    case 'secret': {
+      const stack = stackOfScope(request.id.scope);
+      const role = roleIn(person, stack);
+      return role ? secretRefusal(role, request.id, request.isChange) : lackOf(person, 'deployer', stack);
+    }
+    case 'master-key':
+      return lackOf(person, 'operator');
+  }
+}
+
+function lackOf(person: Person, needed: PersonRole, stack?: string): string | undefined {
+  if (hasRole(person, needed, stack)) return undefined;
+  const where = stacksWith(person, 'viewer').length === 0 ? '' : stack === undefined ? ' for the cluster' : ` for the stack ${stack}`;
+  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}`;
+}
+
+/** The stacks in which the person has at least this role. */
+export function scopeOf(person: Person, role: PersonRole, { owners }: AccessFacts): StackScope {
+  return new StackScope(stacksWith(person, role), owners);
+}
+
+function mayRead(person: Person, { key, value }: { key: string; value?: string | undefined }, facts: AccessFacts): boolean {
+  const { clusterId } = facts;
+  const parsed = parseKey(clusterId, key);
+  const rule = parsed && recordRules[parsed.kind];
+  if (clusterIn(key) !== clusterId || rule?.toRead === 'none' || (rule?.toRead && !hasRole(person, rule.toRead))) return false;
+  const role = roleIn(person);
+  if (role) return isAllowed(storeRoles(clusterId, { kind: 'operator', role }), key, false);
+  if (person.roles.length === 0) return false;
+  if (!parsed) return key === leaderKey(clusterId);
+  let fields: Record<string, unknown> | undefined;
+  const shown = { ids: parsed.ids, reader: person.name, fields: () => (fields ??= fieldsIn(value)) };
+  return rule?.isSeen?.(scopeOf(person, 'viewer', facts), shown) ?? false;
+}
+
+function fieldsIn(value: string | undefined): Record<string, unknown> | undefined {
+  try {
+    const fields: unknown = value && JSON.parse(value);
+    return isObject(fields) ? fields : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {
+  const parsed = value === undefined ? undefined : parseEntry(clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
+  return parsed?.ok ? parsed.entry.record : undefined;
+}
+
+/** Returns what the person sees of a value that the person may read; undefined if that is all of it. An invalid one becomes empty. */
+export function redactionOf(person: Person, key: string, facts: AccessFacts): ((value: string) => string) | undefined {
+  const kind = roleIn(person) ? undefined : parseKey(facts.clusterId, key)?.kind;
+  const rule = kind && (recordRules[kind] as RecordRule<AnyRecord>);
+  if (!rule?.redact) return undefined;
+  return (value) => {
+    const record = recordIn(facts.clusterId, key, value);
+    const redacted = record && rule.redact?.(scopeOf(person, 'viewer', facts), record);
+    return redacted === record && record ? value : redacted ? encodeRecord(redacted) : '';
+  };
+}
+
+function writeRefusal(person: Person, { after, before, key }: Request & { type: 'write' }, facts: AccessFacts): string | undefined {
+  const { clusterId } = facts;
+  const parsed = parseKey(clusterId, key);
+  const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
+  if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
+  const role = rule.toWrite ?? roleToWrite([key]);
+  const lack = lackOf(person, role);
+  const stacks = stacksWith(person, role);
+  if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
+  // A policy for a caller of another stack has an id of that stack.
+  const isFree = parsed.kind === 'policy' && before === undefined && after !== undefined;
+  const limited = { name: person.name, roles: stacks.map((stack) => ({ role, stack })) };
+  if (!isFree && !mayRead(limited, { key, value: before }, facts)) return `it is outside the stacks in which you are ${role}`;
+  if (after === '') return undefined;
+  const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
+  if (after !== undefined && !next) return 'it is invalid';
+  if (before !== undefined && !previous && parsed.kind === 'policy') return 'the stored record is invalid';
+  return rule.changeRefusal(scopeOf(person, role, facts), next, previous);
+}
+
+function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
+  const { hasGrant = true, instance, isFiltered, service, volume } = call;
+  const role = roleForFunction(call.function);
+  const lack = lackOf(person, role);
+  if (lack === undefined || stacksWith(person, role).length === 0) return lack;
+  const scope = scopeOf(person, role, facts);
+  if (volume !== undefined)
+    return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;
+  if (service === undefined) return isFiltered ? undefined : lack;
+  // An agent finds the output of an instance by its id alone.
+  if (!scope.hasService(service) || (instance !== undefined && !isInstanceIdOf(service, instance)))
+    return `${instance ?? service} is outside the stacks in which you are ${role}`;
+  // A terminal has the access of its app, and a tunnel reaches what an app with the machine's network does.
+  return role === 'operator' && hasGrant ? `${service} has access to its machine, so ${lack}` : undefined;
+}

@@ -1,0 +1,78 @@
+// What a service takes that another stack could need too: host names, ports of machines, volumes, networks, and names on a network. Pure.
+import { hostPortsOf, joinedNetworksOf, slotSuffix } from '#model/defaults.ts';
+import type { Service } from '#model/generated.ts';
+import { machinePortsOf } from '#model/publish.ts';
+import { streamName, streamsOf } from '#model/routes.ts';
+import { volumePrefixOf } from '#model/slot-volumes.ts';
+import { wildcardOf } from '#plan/cluster/host-owners.ts';
+
+export interface Claim {
+  type: 'host name' | 'port' | 'volume' | 'network' | 'name';
+  value: string;
+  /** Of a name. */
+  network?: string;
+  /** Of a volume. */
+  isReadOnly?: boolean;
+}
+
+const known = new WeakMap<Service, Claim[]>();
+
+/** Paths and external volumes are no claims: they need a grant. */
+export function claimsOf(service: Service): readonly Claim[] {
+  const claims = known.get(service) ?? [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
+  known.set(service, claims);
+  return claims;
+}
+
+function portClaims(service: Service): Claim[] {
+  const ports = [
+    ...streamsOf(service).map(({ stream }) => stream),
+    ...machinePortsOf(service.run).map(({ port, protocol }) => ({ listen: port, protocol })),
+    ...hostPortsOf(service).map((listen) => ({ listen, protocol: 'tcp' as const })),
+  ];
+  return [
+    ...(service.routes ?? []).flatMap(({ host }): Claim[] => (host === undefined ? [] : [{ type: 'host name', value: host }])),
+    ...ports.map((port): Claim => ({ type: 'port', value: streamName(port) })),
+  ];
+}
+
+function volumeClaims({ run: { image_volumes: prefix, volumes = [] } = {} }: Service): Claim[] {
+  const named = volumes.filter(({ external, source }) => !external && !source.startsWith('/'));
+  return [
+    ...named.map(({ read_only: isReadOnly = false, source }) => ({ ...volumeClaim(source), isReadOnly })),
+    ...(prefix === undefined ? [] : [volumeClaim(`${prefix}.at.`)]),
+  ];
+}
+
+/** The volumes of all slots are one claim, and so are those with one prefix. */
+export function volumeClaim(source: string): Claim {
+  const prefix = volumePrefixOf(source);
+  return { type: 'volume', value: prefix === undefined ? source.replace(slotSuffix, '') : `${prefix}.at.*` };
+}
+
+function networkClaims(service: Service): Claim[] {
+  const { aliases = [], name, stack } = service;
+  const names = [name.slice(`${stack}-`.length), ...aliases];
+  return joinedNetworksOf(service).flatMap((network): Claim[] => [
+    { type: 'network', value: network },
+    ...names.map((value): Claim => ({ type: 'name', value, network })),
+  ]);
+}
+
+/** The stack that a volume or a network is named after, as Docker Compose does it. The name of a stack has no underscore. */
+export function stackInName(name: string): string | undefined {
+  return /^([a-z0-9-]+)_/.exec(name)?.[1];
+}
+
+/** Whether a stack with the first claim gains nothing by the second. */
+export function includesClaim(held: Claim, asked: Claim): boolean {
+  return (
+    held.type === asked.type && held.value === asked.value && held.network === asked.network && (!held.isReadOnly || !!asked.isReadOnly)
+  );
+}
+
+/** Whether two stacks with these claims would share something. */
+export function isRival(a: Claim, b: Claim): boolean {
+  if (a.type !== b.type || a.network !== b.network) return false;
+  return a.value === b.value || (a.type === 'host name' && (wildcardOf(a.value) === b.value || wildcardOf(b.value) === a.value));
+}

@@ -1,0 +1,84 @@
+// Knows to which stack a service belongs, and what the stacks have. Pure.
+// Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known, and a deleted service
+// stays with its stack, as long as this object lives.
+import type { ParsedEntry } from '#model/entry.ts';
+import type { MTLSPolicy, Service, Volume } from '#model/generated.ts';
+import type { ParsedKey } from '#model/keys.ts';
+import { stackInName } from './claims.ts';
+
+/** The kinds that `put` needs. */
+export const ownedKinds = ['service', 'policy', 'volume', 'secret', 'quota'] as const;
+
+export class Owners {
+  readonly services = new Map<string, Service>();
+  /** By key. */
+  readonly policies = new Map<string, MTLSPolicy>();
+  readonly volumes = new Map<string, Volume>();
+  /** Counts the answers of `stackOf` that a service would overrule which this object has not seen yet. */
+  guesses = 0;
+  readonly #byStack = new Map<string | undefined, Set<Service>>();
+  readonly #stacks = new Set<string>();
+  /** The last stack of deleted and invalid services, if their names suggest another one. */
+  readonly #previous = new Map<string, string | undefined>();
+
+  put(parsed: ParsedEntry): void {
+    if (!parsed.ok) {
+      const { ids, key, kind } = parsed.invalid;
+      // Its stack is unknown, unless it was valid before.
+      if (kind === 'service' && !this.services.has(ids['name'] ?? '')) this.#previous.set(ids['name'] ?? '', undefined);
+      if (kind === 'policy') this.policies.delete(key);
+      return;
+    }
+    const { key } = parsed.entry;
+    if (parsed.kind === 'service') this.#putService(parsed.entry.record);
+    else if (parsed.kind === 'policy') this.policies.set(key, parsed.entry.record);
+    else if (parsed.kind === 'secret') this.#stacks.add(parsed.entry.record.scope);
+    else if (parsed.kind === 'quota') this.#stacks.add(parsed.entry.record.stack);
+    else if (parsed.kind === 'volume') {
+      const { service, sources } = parsed.entry.record;
+      this.volumes.set(key, parsed.entry.record);
+      for (const stack of sources.map(stackInName)) if (stack !== undefined && service.startsWith(`${stack}-`)) this.#stacks.add(stack);
+    }
+  }
+
+  delete(key: string, { ids: { name = '' }, kind }: ParsedKey): void {
+    this.policies.delete(key);
+    this.volumes.delete(key);
+    const service = kind === 'service' ? this.services.get(name) : undefined;
+    if (!service) return;
+    this.services.delete(name);
+    this.#byStack.get(service.stack)?.delete(service);
+    if (service.stack !== this.#longestStack(name, [])) this.#previous.set(name, service.stack);
+  }
+
+  /** Undefined for a service without a stack. `stacks`: those that may have no record yet. */
+  stackOf(name: string, stacks: readonly string[]): string | undefined {
+    const service = this.services.get(name);
+    if (service) return service.stack;
+    const stack = this.#previous.has(name) ? this.#previous.get(name) : this.#longestStack(name, stacks);
+    if (stack !== undefined && stacks.includes(stack)) this.guesses++;
+    return stack;
+  }
+
+  servicesOf(stacks: readonly string[]): Service[] {
+    return stacks.flatMap((stack) => [...(this.#byStack.get(stack) ?? [])]);
+  }
+
+  #putService(service: Service): void {
+    const { name, stack } = service;
+    const before = this.services.get(name);
+    if (before) this.#byStack.get(before.stack)?.delete(before);
+    this.services.set(name, service);
+    this.#byStack.set(stack, (this.#byStack.get(stack) ?? new Set<Service>()).add(service));
+    this.#previous.delete(name);
+    if (stack !== undefined) this.#stacks.add(stack);
+  }
+
+  #longestStack(name: string, stacks: readonly string[]): string | undefined {
+    for (let end = name.lastIndexOf('-'); end > 0; end = name.lastIndexOf('-', end - 1)) {
+      const stack = name.slice(0, end);
+      if (this.#stacks.has(stack) || stacks.includes(stack)) return stack;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,165 @@
+// What the API adds to the roles of the store (access-roles.ts), for each kind of record. Pure.
+// Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
+import type * as t from '#model/generated.ts';
+import type { Kind, RecordByKind } from '#model/kinds.ts';
+import { reservedService } from '#model/validation/rules.ts';
+import { loginIn } from '#plan/secrets/logins.ts';
+import type { PersonRole } from './access-roles.ts';
+import type { StackScope } from './stack-scope.ts';
+
+/** A stored value, which may be invalid. */
+export interface Shown {
+  ids: Readonly<Record<string, string>>;
+  /** Undefined if the record is absent, or no JSON. */
+  fields(): Readonly<Record<string, unknown>> | undefined;
+  /** The name of the person who reads. */
+  reader: string;
+}
+
+export interface RecordRule<R> {
+  /** The role for the cluster that is needed besides that of the store. `none`: no person may, only the controller. */
+  toRead?: PersonRole | 'none';
+  toWrite?: PersonRole | 'none';
+  /** Whether a role for these stacks reads the record. */
+  isSeen?(scope: StackScope, record: Shown): boolean;
+  /** The record without what it says about other stacks. */
+  redact?(scope: StackScope, record: R): R;
+  /**
+   * Why a role for these stacks may not make this change of a record that it sees; undefined if it may. It needs the role that the store
+   * demands too. Without `after`, the record is deleted.
+   */
+  changeRefusal?(scope: StackScope, after: R | undefined, before: R | undefined): string | undefined;
+}
+
+const ofCluster = {};
+const ofAll = { isSeen: () => true };
+const ofService = { isSeen: (scope: StackScope, { ids }: Shown) => scope.hasService(ids['service']) };
+/** Callers of routes: their records list all routed services. */
+const ofInstance = {
+  isSeen: (scope: StackScope, shown: Shown) => shown.ids['service'] === reservedService || ofService.isSeen(scope, shown),
+};
+
+export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
+  cluster: ofAll,
+  history: ofAll,
+  controller: ofAll,
+  ca: ofAll,
+  'master-keys': ofAll,
+  liveness: ofAll,
+  'node-certificate': ofAll,
+  node: { ...ofAll, redact: redactNode },
+  ingress: { ...ofAll, redact: redactIngress },
+  calls: {
+    ...ofAll,
+    redact: (scope, seen) => ({ ...seen, calls: seen.calls.filter((one) => scope.hasService(one.source) || scope.hasService(one.target)) }),
+  },
+  'tls-report': { ...ofAll, redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }) },
+
+  service: {
+    isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : scope.hasService(shown.ids['name'])),
+    changeRefusal: (scope, after, before) => after && scope.serviceRefusal(after, before),
+  },
+  policy: {
+    isSeen: (scope, shown) => {
+      const { source_service: source, target_service: target } = shown.fields() ?? { source_service: shown.ids['policy_id'] };
+      return scope.hasService(source) || scope.hasService(target) || (source === '*' && target === '*');
+    },
+    changeRefusal: (scope, after, before) =>
+      before && !scope.hasPolicy(before) ? 'it belongs to the cluster, or to another stack' : after && scope.policyRefusal(after),
+  },
+  'job-run': { ...ofService, changeRefusal: () => undefined },
+  volume: { ...ofService, changeRefusal: (scope, after, before) => after && scope.volumeRefusal(after, before) },
+  instance: {
+    ...ofInstance,
+    redact: redactInstance,
+    changeRefusal: (scope, after, before) =>
+      after || !scope.hasService(before?.service) ? 'an instance names an address, which needs the role for the cluster' : undefined,
+  },
+  assignment: { ...ofInstance, redact: redactAssignment },
+  grant: ofService,
+  'service-status': ofService,
+  'call-target': ofService,
+  'instance-report': ofService,
+  revision: ofService,
+  'job-output': ofService,
+  'service-certificate': ofService,
+  'issued-certificate': ofService,
+  'service-address': { isSeen: (scope, shown) => scope.hasService(shown.fields()?.['service']) },
+  'revoked-certificate': { isSeen: (scope, shown) => isAbout(scope, shown.fields()?.['subject']) },
+  quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
+  event: { isSeen: (scope, shown) => scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']) },
+  // A login for all stacks holds for these too.
+  secret: {
+    isSeen: (scope, { ids: { name = '', scope: of = '' } }) => scope.hasStack(of) || (of === '_' && !!loginIn({ name, scope: of })),
+  },
+  // Only the controller's chain writes them, so that the actor is true.
+  'audit-record': {
+    toWrite: 'none',
+    isSeen: (scope, shown) => shown.fields()?.['actor'] === shown.reader || isAbout(scope, shown.fields()?.['subject']),
+  },
+  'audit-head': { toWrite: 'none' },
+
+  // A listed certificate is a login with any name and role, and outlives the credential of its writer.
+  'client-certificate': { toWrite: 'admin' },
+  'api-request': { toRead: 'none', toWrite: 'none' },
+  'node-report': ofCluster,
+  'join-token': ofCluster,
+  'waiting-machine': ofCluster,
+  'secret-value': ofCluster,
+};
+
+/** `subject`: such as `service/web`, `secret/shop/key`, or the SPIFFE id of a service. */
+function isAbout(scope: StackScope, subject: unknown): boolean {
+  const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
+  if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
+  if (kind === 'quota') return scope.hasStack(id);
+  return ['service', 'grant', 'instance', 'job-run', 'volume', 'policy'].includes(kind) && scope.hasService(id);
+}
+
+function hasHost(scope: StackScope): (one: { host: string }) => boolean {
+  return ({ host }) => scope.holds({ type: 'host name', value: host });
+}
+
+function isOwn(scope: StackScope): (one: { service: string }) => boolean {
+  return ({ service }) => scope.hasService(service);
+}
+
+/** The id of a pushed image is enough to run it. */
+function redactNode(scope: StackScope, node: t.Node): t.Node {
+  const { images, streams, unrecorded_volumes: unrecorded, volumes } = node;
+  const used = new Set(scope.services().map(({ run }) => run?.image));
+  return {
+    ...node,
+    ...(images && { images: images.filter((id) => used.has(id)) }),
+    ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
+    ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
+    ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),
+  };
+}
+
+function redactIngress(scope: StackScope, table: t.IngressTable): t.IngressTable {
+  const { https, routes, secrets } = table;
+  return {
+    ...table,
+    routes: routes.filter(isOwn(scope)),
+    ...(https && { https: { ...https, hosts: https.hosts.filter(hasHost(scope)) } }),
+    ...(secrets && { secrets: secrets.filter((one) => scope.hasStack(one.scope)) }),
+  };
+}
+
+function redactInstance(scope: StackScope, instance: t.ServiceInstance): t.ServiceInstance {
+  const { local_ports: ports, service } = instance;
+  if (service !== reservedService || !ports?.upstreams) return instance;
+  return { ...instance, local_ports: { ...ports, upstreams: ports.upstreams.filter(isOwn(scope)) } };
+}
+
+function redactAssignment(scope: StackScope, assignment: t.Assignment): t.Assignment {
+  const { mesh, service } = assignment;
+  if (service !== reservedService) return assignment;
+  const { streams, upstreams } = mesh;
+  const own = {
+    ...(upstreams && { upstreams: upstreams.filter(isOwn(scope)) }),
+    ...(streams && { streams: streams.filter(isOwn(scope)) }),
+  };
+  return { ...assignment, mesh: { ...mesh, ...own } };
+}

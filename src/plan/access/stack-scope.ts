@@ -1,0 +1,117 @@
+// What belongs to some stacks, and what a person with a role for them may add to them. Pure.
+// Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
+import { joinedNetworksOf } from '#model/defaults.ts';
+import type { MTLSPolicy, Service, Volume } from '#model/generated.ts';
+import { policyIdOf } from '#plan/stacks/policies.ts';
+import { type Claim, claimsOf, includesClaim, isRival, stackInName, volumeClaim } from './claims.ts';
+import type { Owners } from './owners.ts';
+
+export class StackScope {
+  readonly #stacks: readonly string[];
+  readonly #owners: Owners;
+
+  constructor(stacks: readonly string[], owners: Owners) {
+    this.#stacks = stacks;
+    this.#owners = owners;
+  }
+
+  hasStack(stack: unknown): boolean {
+    return this.#stacks.includes(stack as string);
+  }
+
+  /** Also for a name that no service has now. */
+  hasService(name: unknown): boolean {
+    const isPossible = typeof name === 'string' && this.#stacks.some((stack) => name.startsWith(`${stack}-`));
+    return isPossible && this.hasStack(this.#owners.stackOf(name, this.#stacks));
+  }
+
+  services(): Service[] {
+    return this.#owners.servicesOf(this.#stacks);
+  }
+
+  /** Whether one of the services has this claim. */
+  holds(claim: Claim): boolean {
+    return this.services().some((service) => claimsOf(service).some((held) => includesClaim(held, claim)));
+  }
+
+  hasVolume(source: string): boolean {
+    return this.#claimRefusal(volumeClaim(source)) === undefined;
+  }
+
+  /** The services of other stacks on a network of these. */
+  neighbours(): Service[] {
+    const joined = new Set(this.services().flatMap(joinedNetworksOf));
+    const isShared = (network: string): boolean => joined.has(network) || this.hasStack(stackInName(network));
+    return [...this.#owners.services.values()].filter((one) => !this.hasStack(one.stack) && joinedNetworksOf(one).some(isShared));
+  }
+
+  /** Why these stacks may not have the service; undefined if they may. `before`: as it is stored. */
+  serviceRefusal(service: Service, before: Service | undefined): string | undefined {
+    const { name, run, stack } = service;
+    if (!this.hasStack(stack)) return stack === undefined ? 'it has no stack' : `its stack is ${stack}`;
+    if (before && before.stack !== stack) return 'it would move to another stack';
+    if (!before && !this.hasService(name)) return 'its name belongs to another stack';
+    if (run?.join && !this.hasService(run.join.service)) return `${run.join.service} is not a service of its stack`;
+    const added = claimsOf(service).filter((claim) => !before || !claimsOf(before).some((held) => includesClaim(held, claim)));
+    for (const claim of added) {
+      const refusal = this.#claimRefusal(claim);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
+  #claimRefusal(claim: Claim): string | undefined {
+    const { network, type, value } = claim;
+    // Other stacks are guests on a network that is named after one of these.
+    if (this.holds(claim) || this.hasStack(stackInName(type === 'network' ? value : (network ?? '')))) return undefined;
+    if (type === 'network' || (type === 'volume' && !this.hasStack(stackInName(value))))
+      return `the name of the ${type} ${value} must begin with that of its stack and an underscore`;
+    const records = type === 'volume' ? [...this.#owners.volumes.values()] : [];
+    const withData = records.filter(({ sources }) => sources.some((source) => isRival(volumeClaim(source), claim)));
+    if (withData.some(({ service }) => this.hasService(service))) return undefined;
+    const isTaken = (other: Service): boolean => !this.hasStack(other.stack) && claimsOf(other).some((held) => isRival(held, claim));
+    if (withData.length === 0 && ![...this.#owners.services.values()].some(isTaken)) return undefined;
+    return `the ${type} ${value}${network === undefined ? '' : ` on the network ${network}`} is in use outside its stack`;
+  }
+
+  /** The target's stack decides about a call. That of the caller can only repeat a decision, or use a common network. */
+  policyRefusal(policy: MTLSPolicy): string | undefined {
+    const { access, source_service: source, stack, target_service: target } = policy;
+    const isOfCaller = stack === this.#owners.stackOf(source, this.#stacks);
+    if (stack !== undefined && !this.hasStack(stack) && !isOfCaller) return `its stack is ${stack}`;
+    if (!this.#hasPolicyId(policy)) return 'its id must begin with the name of its stack and a hyphen';
+    if (this.hasService(target)) return undefined;
+    const isRepeated = (other: MTLSPolicy): boolean =>
+      (['stack', 'target_service', 'environment', 'access', 'mode', 'mtls_required'] as const).every(
+        (field) => other[field] === policy[field],
+      ) && this.hasService(other.source_service);
+    // With a stack, it is deleted when its target leaves the network.
+    const isShared = stack !== undefined && access === 'allow' && !hasMode(policy) && this.neighbours().some(({ name }) => name === target);
+    if (this.hasService(source) && (isShared || [...this.#owners.policies.values()].some(isRepeated))) return undefined;
+    return `its target ${target} is outside your stacks, and on no network of them`;
+  }
+
+  /** Whether these stacks may delete or replace a policy. */
+  hasPolicy(policy: MTLSPolicy): boolean {
+    const { access, source_service: source, target_service: target } = policy;
+    const isOwnLoss = (access === 'allow' && !hasMode(policy)) || !this.#owners.services.has(source);
+    if (this.hasService(target)) return policy.stack !== undefined || this.#hasPolicyId(policy);
+    return this.hasService(source) && isOwnLoss && this.#hasPolicyId(policy);
+  }
+
+  #hasPolicyId({ policy_id: id, source_service: source, target_service: target }: MTLSPolicy): boolean {
+    return id === policyIdOf(source, target) || this.hasService(id);
+  }
+
+  /** Other services start on the node that has a record of their volumes, and deployments take their paths from `origins`. */
+  volumeRefusal({ origins = {}, sources }: Volume, before: Volume | undefined): string | undefined {
+    const foreign =
+      sources.find((source) => !before?.sources.includes(source) && !this.hasVolume(source)) ??
+      Object.keys(origins).find((origin) => !this.hasStack(origin.split(':')[0]) || !sources.includes(origins[origin] ?? ''));
+    return foreign && `${foreign} is outside your stacks`;
+  }
+}
+
+function hasMode({ mode, mtls_required: isRequired }: MTLSPolicy): boolean {
+  return mode !== undefined || isRequired !== undefined;
+}

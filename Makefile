@@ -31,7 +31,7 @@ node_modules/.setup: package.json package-lock.json
 	npm ci --no-fund --no-audit
 	@touch $@
 
-$(validators): node_modules/.setup schemas/validators.ts src/model/drivers.ts $(wildcard schemas/*.json */config-schema.ts src/cli/config-schema.ts)
+$(validators): node_modules/.setup schemas/validators.ts src/model/drivers.ts $(wildcard schemas/*.json schemas/api/operations.json */config-schema.ts src/cli/config-schema.ts)
 	node schemas/validators.ts
 	@touch $@
 
@@ -117,8 +117,9 @@ bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel
 	@e2e/setup.sh bench-mesh
 	node bench/mesh/main.ts $(BENCH)
 
-generate: $(validators) ## Regenerate types and docs from schemas/ and etcd's .proto files
+generate: node_modules/.setup ## Regenerate types and docs from schemas/ and etcd's .proto files, and the schemas of operations
 	node schemas/generate.ts
+	@$(MAKE) --no-print-directory $(validators)
 	node schemas/etcd-messages.ts
 	node schemas/docs.ts
 

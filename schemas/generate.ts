@@ -1,9 +1,9 @@
-// Generates src/model/generated.ts from the schemas in this directory; with --check it only compares.
+// Generates the types of records from their schemas, and the schemas of operations from their types; with --check it only compares.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { compile } from 'json-schema-to-typescript';
+import { describeOperations } from './api/describe.ts';
 
 const here = import.meta.dirname;
-const out = `${here}/../src/model/generated.ts`;
 const names = readdirSync(here)
   .filter((f) => f.endsWith('.json') && f !== 'common.json')
   .sort();
@@ -11,10 +11,12 @@ const names = readdirSync(here)
 const { $defs: shared } = JSON.parse(readFileSync(`${here}/common.json`, 'utf8'));
 const definitions: Record<string, unknown> = { ...shared };
 const properties: Record<string, unknown> = {};
+const files: Record<string, string> = {};
 for (const name of names) {
   const schema = JSON.parse(readFileSync(`${here}/${name}`, 'utf8'));
   const { $schema: _s, $id: _i, examples: _e, ...rest } = schema;
   definitions[rest.title] = rest;
+  files[rest.title] = name;
   properties[rest.title] = { $ref: `#/$defs/${rest.title}` };
 }
 const local = JSON.parse(JSON.stringify(definitions).replaceAll('common.json#/', '#/'));
@@ -35,12 +37,13 @@ const source = await compile(
     unreachableDefinitions: true,
   },
 );
-if (process.argv.includes('--check')) {
-  const found = readFileSync(out, 'utf8');
-  if (found !== source) {
-    process.stderr.write('src/model/generated.ts does not match schemas/: run `make generate`\n');
-    process.exit(1);
-  }
-} else {
-  writeFileSync(out, source);
+emit('src/model/generated.ts', source);
+emit('schemas/api/operations.json', describeOperations(files, Object.keys(shared)));
+
+function emit(file: string, text: string): void {
+  const path = `${here}/../${file}`;
+  if (!process.argv.includes('--check')) return writeFileSync(path, text);
+  if (readFileSync(path, 'utf8') === text) return;
+  process.stderr.write(`${file} is out of date: run \`make generate\`\n`);
+  process.exitCode = 1;
 }

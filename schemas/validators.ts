@@ -1,5 +1,5 @@
-// Generates the validators of records and configurations from their schemas with ajv. The set-up runs it. Programs start twice as fast
-// without ajv, and use 6 MiB less.
+// Generates the validators of records, configurations and the input of operations with ajv. The set-up runs it. Programs start twice as
+// fast without ajv, and use 6 MiB less.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { _ } from 'ajv';
@@ -76,9 +76,24 @@ function composeModule(): string {
   return moduleOf([{ ...schema, $id: 'compose' }], { compose: 'compose' }, { strict: false, validateFormats: false });
 }
 
+/** Stops at the first fault, because a hostile input can have millions. */
+function inputsModule(): string {
+  const { properties } = withoutExamples('api/operations.json') as { properties?: Record<string, { properties: { input: object } }> };
+  // Operations with the same input share their code.
+  const groups = Map.groupBy(Object.entries(properties ?? {}), ([, one]) =>
+    JSON.stringify(one.properties.input, (key, value) => (key === 'description' && typeof value === 'string' ? undefined : value)),
+  );
+  const inputs = [...groups.keys()].map((text, at) => ({ ...JSON.parse(text), $id: `api/input${at}` }));
+  const names = Object.fromEntries(inputs.map(({ $id }, at) => [`input${at}`, $id]));
+  const table = [...groups.values()].flatMap((group, at) => group.map(([name]) => `${name}: input${at}`));
+  const code = moduleOf([withoutExamples('common.json'), ...inputs], names, { allErrors: false, messages: false });
+  return `${code.replaceAll('export const', 'const')}\nexport const byOperation = { ${table.join(', ')} };\n`;
+}
+
 const modules: [file: string, source: string][] = [
   ['src/model/validation/validators.ts', recordsModule()],
   ['src/compose/compose-validator.ts', composeModule()],
+  ['controller/api/people/input-validator.ts', inputsModule()],
 ];
 for (const dir of configs) modules.push([`${dir}/config-validator.ts`, await configModule(dir)]);
 for (const [name, source] of modules) writeFileSync(join(root, name), source);

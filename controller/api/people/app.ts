@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import Fastify, { type FastifyReply, type FastifyRequest } from 'fastify';
 import { mediaTypes } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
+import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import type { ContextParts } from './context.ts';
@@ -55,6 +56,7 @@ export async function createPeopleApi(given: Omit<ContextParts, 'owners'> & Call
   addOperationRoutes(app, options);
   addChangesRoute(app, options);
   addRelayRoutes(app, options);
+  addDocumentRoutes(app);
   await app.ready();
   const close = (): void => {
     options.callers.close();

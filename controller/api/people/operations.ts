@@ -13,6 +13,7 @@ import type { Callers } from './callers.ts';
 import { contextFor, type ContextParts, type PersonContext } from './context.ts';
 import { apiErrorOf } from './errors.ts';
 import { runOnlyOnce } from './idempotency.ts';
+import { checkInput } from './input.ts';
 import { type PageQuery, readPage } from './pages.ts';
 import { seeRoles } from './person-store.ts';
 import { ResponseStream } from './response-stream.ts';
@@ -76,7 +77,8 @@ async function answer(
   const { changes, isSecret }: OperationRule = operationRules[name];
   const caller = options.callers.of(request);
   const context = contextFor(options, caller);
-  const input = request.body ?? {};
+  const input = request.body === undefined ? {} : request.body;
+  checkInput(name, input);
   const run = async (within: PersonContext): Promise<unknown> => {
     const running = byName[name](within, input as never);
     if (running instanceof Promise) return (await running) ?? null;

@@ -117,6 +117,12 @@ export function schemaOf(kind: Kind): Schema {
 
 const shared = common as unknown as Schema;
 
+/** The schemas of all records and of their shared parts, as a reader needs them: a stored record may have unknown fields. */
+export function openSchemas(): (Schema & { $id: string; $schema: string })[] {
+  const text = JSON.stringify([shared, ...Object.values(files)]);
+  return JSON.parse(text, (name, value: unknown) => (name === 'additionalProperties' && value === false ? undefined : value));
+}
+
 /** Resolves the `$ref` of a schema, if it has one. Keywords next to the `$ref` take precedence. */
 export function resolveSchema(schema: Schema): Schema {
   if (!schema.$ref) return schema;

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict';
 import { canonicalJson } from '#model/digest.ts';
 import * as operations from '#ops/index.ts';
 import { opContext, type TestOpContext } from './context.ts';
+import { assertSchema } from './schemas.ts';
 
 export type Tour = (ops: typeof operations, context: TestOpContext) => Promise<void>;
 
 type Operation = (...given: unknown[]) => Promise<unknown> | AsyncGenerator<unknown, unknown>;
 
-/** Throws if an operation never returned a result, or if input, progress or a result would not survive JSON. */
+/** Throws if an operation never returned a result, or if input, progress or a result would not survive JSON or fit its schema. */
 export async function runTours(tours: readonly Tour[]): Promise<void> {
   const missing = new Set(Object.keys(operations));
   const checked = (name: string, operation: Operation): Operation => {
@@ -16,19 +17,22 @@ export async function runTours(tours: readonly Tour[]): Promise<void> {
       if (value !== undefined) assert.deepEqual(JSON.parse(canonicalJson(value)), withoutUndefined(value), `${name} needs plain data`);
       return value;
     };
-    const finish = (result: unknown): unknown => {
+    const finish = (input: unknown, result: unknown): unknown => {
       missing.delete(name);
+      assertSchema(name, 'input', input ?? {});
+      assertSchema(name, 'result', result);
       return plain(result);
     };
-    async function* progress(events: AsyncGenerator<unknown, unknown>): AsyncGenerator<unknown, unknown> {
+    async function* progress(input: unknown, events: AsyncGenerator<unknown, unknown>): AsyncGenerator<unknown, unknown> {
       for (let next = await events.next(); ; next = await events.next()) {
-        if (next.done) return finish(next.value);
+        if (next.done) return finish(input, next.value);
+        assertSchema(name, 'progress', next.value);
         yield plain(next.value);
       }
     }
     return (context, ...input) => {
       const result = operation(context, ...plain(input));
-      return result instanceof Promise ? result.then(finish) : progress(result);
+      return result instanceof Promise ? result.then((value) => finish(input[0], value)) : progress(input[0], result);
     };
   };
   const ops = Object.fromEntries(Object.entries(operations).map(([name, one]) => [name, checked(name, one as Operation)]));

@@ -33,10 +33,10 @@ export interface TestRequest {
 export type TestApi = Awaited<ReturnType<typeof startTestApi>>;
 
 /** A cluster `demo` with the APIs of some controllers, and no leader. The caller must call `close`. */
-export async function startTestApi(controllers = 1) {
+export async function startTestApi(controllers = 1, log = silentLog) {
   const clusterId = 'demo';
   const store = new MemoryStore(systemClock).client('controller');
-  const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
+  const ports = { store, clock: systemClock, random: systemRandom, log, clusterId };
   const authorities = createAuthorities({ clusterId, now: Date.now() });
   const dir = await ownDirectory('run', 'api');
   await saveAuthorities(dir, authorities);

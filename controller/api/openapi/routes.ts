@@ -1,0 +1,203 @@
+// The routes that are not operations, as OpenAPI describes them.
+import { changesPath, mediaTypes } from '#api/people-protocol.ts';
+import type { Schema } from '#model/validation/schema.ts';
+
+/** The keywords that the document uses. */
+export interface ApiSchema extends Omit<Schema, 'additionalProperties' | 'items' | 'properties'> {
+  properties?: Record<string, ApiSchema>;
+  additionalProperties?: boolean | ApiSchema;
+  items?: ApiSchema;
+  anyOf?: ApiSchema[];
+}
+
+type Content = Record<string, { schema: ApiSchema }>;
+
+export interface Parameter {
+  name: string;
+  in: 'path' | 'query' | 'header';
+  description: string;
+  required?: true;
+  schema: ApiSchema;
+}
+
+export interface Route {
+  operationId: string;
+  tags: [string];
+  description: string;
+  parameters?: Parameter[];
+  requestBody?: { required: true; content: Content };
+  responses: Record<string, { description: string; headers?: object; content?: Content }>;
+  /** Empty: it needs no login. */
+  security?: [];
+  'x-role'?: string;
+}
+
+export const json = 'application/json';
+export const text = { type: 'string' };
+export const count = { type: 'integer', minimum: 0 };
+export const ref = (name: string): ApiSchema => ({ $ref: `#/components/schemas/${name}` });
+export const objectOf = (properties: Record<string, ApiSchema>, required = Object.keys(properties)): ApiSchema => ({
+  type: 'object',
+  properties,
+  required,
+});
+export const body = (schema: ApiSchema): Pick<Route, 'requestBody'> => ({
+  requestBody: { required: true, content: { [json]: { schema } } },
+});
+export const query = (name: string, description: string, schema: ApiSchema = text): Parameter => ({
+  name,
+  in: 'query',
+  description,
+  schema,
+});
+export const failure = {
+  description: 'An error as RFC 9457 defines it.',
+  content: { [mediaTypes.error]: { schema: ref('ApiError') } },
+};
+
+const answer = (description: string, schema: ApiSchema, type = json): Route['responses'] => ({
+  200: { description, content: { [type]: { schema } } },
+});
+const done = (description: string): Route['responses'] => ({ 204: { description } });
+const redirect = (description: string): Route['responses'] => ({ 303: { description } });
+const socket = (description: string): Route['responses'] => ({ 101: { description: `A WebSocket, over HTTP/1.1. ${description}` } });
+const object = { type: 'object' };
+const session = done('The cookie of a new session is set.');
+const webAuthn = answer('The options for the authenticator, as WebAuthn defines them.', object);
+const transfer = socket('The client sends the data as binary messages, and the agent answers with JSON.');
+
+type Row = [route: string, id: string, description: string, responses: Route['responses'], more?: Partial<Route>];
+
+const about: Row[] = [
+  ['GET /v1/openapi.json', 'readOpenApi', 'This document.', answer('OpenAPI 3.1.', object)],
+  ['GET /v1/docs', 'readDocs', 'This document as a page.', answer('The page.', text, 'text/html')],
+];
+
+const changes: Row = [
+  `GET ${changesPath}`,
+  'followChanges',
+  'Names the records that change, as server-sent events. After the event `reset`, read everything again. Resumes at any controller.',
+  answer(
+    "The `data` of each event `changes`. Its `id` is the store's revision.",
+    { type: 'array', items: ref('ChangeNotice') },
+    'text/event-stream',
+  ),
+  {
+    parameters: [
+      query('kinds', 'Only these kinds of records, separated by commas.'),
+      query('after', 'The id of the last known event.', count),
+      { name: 'Last-Event-ID', in: 'header', description: 'As `after`, and has precedence.', schema: text },
+    ],
+  },
+];
+
+const logins: Row[] = [
+  ['GET /v1/login/methods', 'readLoginMethods', 'What works at this address, besides links.', answer('The methods.', object)],
+  ['POST /v1/login/link', 'logInByLink', 'Logs in once with the fragment of a login link.', session, body(objectOf({ token: text }))],
+  ['GET /v1/login/oidc', 'beginOidcLogin', 'Begins the login of a browser at the OIDC provider.', redirect('To the provider.')],
+  ['GET /v1/login/oidc/callback', 'finishOidcLogin', 'The provider redirects here.', redirect('To `/`, or to `/login?error=TEXT`.')],
+  ['POST /v1/login/device', 'beginDeviceLogin', "Begins the OIDC provider's device flow.", answer('The codes.', object)],
+  [
+    'POST /v1/login/device/session',
+    'pollDeviceLogin',
+    'Asks whether the person has confirmed the device flow.',
+    answer('The token of a session, once the person has confirmed.', object),
+    body(objectOf({ device_code: text })),
+  ],
+  ['POST /v1/login/passkey/options', 'beginPasskeyLogin', 'Begins a login with a passkey.', webAuthn],
+  ['POST /v1/login/passkey', 'logInByPasskey', "Logs in with the authenticator's response.", session, body(object)],
+  ['POST /v1/logout', 'logOut', 'Ends the session of the request.', done('The session has ended.')],
+];
+
+const passkeys: Row[] = [
+  ['POST /v1/passkeys/options', 'beginNewPasskey', 'Begins to add a passkey.', webAuthn],
+  [
+    'POST /v1/passkeys',
+    'addPasskey',
+    "Adds a passkey, with the authenticator's response.",
+    done('The passkey is added.'),
+    body(objectOf({ response: object, name: text }, ['response'])),
+  ],
+];
+
+const node = '/v1/nodes/{node}';
+const instance = '{service}/{instance}';
+const lines = (description: string): Route['responses'] => answer(`${description} on each line.`, object, mediaTypes.lines);
+
+/** The controller passes these on to the agent of a node. */
+const agents: Row[] = [
+  [
+    `GET ${node}/logs/${instance}`,
+    'relayLogs',
+    'The output of one instance. `readLogs` merges that of many.',
+    lines('One line of the app'),
+    {
+      parameters: [
+        query('after', 'The `at` of the last known line.'),
+        query('since', 'Milliseconds since 1970.', count),
+        query('tail', 'Only so many of the last lines.', count),
+        query('grep', 'Only lines with this text.'),
+        query('follow', 'Also new lines.', { type: 'string', enum: ['true'] }),
+      ],
+    },
+  ],
+  [
+    `GET ${node}/logs`,
+    'relayGoneInstances',
+    'Deleted instances whose output the node keeps.',
+    lines('One instance'),
+    { parameters: [{ ...query('name', 'Of an instance or a service.'), required: true }] },
+  ],
+  [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
+  [`GET ${node}/volumes`, 'relayVolumes', 'The volumes of a node.', lines('One volume')],
+  [`DELETE ${node}/volumes/{volume}`, 'relayVolumeDeletion', 'Deletes a volume with its data.', { 200: { description: 'It is deleted.' } }],
+  [
+    `GET ${node}/volumes/{volume}/{sha256}`,
+    'relayVolumeFiles',
+    'Sends the files of a new volume, as a tar file.',
+    transfer,
+    { parameters: [{ ...query('bytes', 'The size of the files.', count), required: true }] },
+  ],
+  [
+    `GET ${node}/images/{image}`,
+    'relayImage',
+    'Sends an image: its configuration, then its uncompressed layers. Without parameters, asks whether the node has it.',
+    { ...transfer, 200: { description: 'The node has the image.' } },
+    { parameters: [query('name', 'The name of the image.'), query('sizes', 'The size of each part, separated by commas.')] },
+  ],
+  [
+    `GET ${node}/tunnel/${instance}`,
+    'relayTunnel',
+    'One TCP connection to an app.',
+    { ...socket('Binary messages carry the bytes.'), 200: { description: 'Without a request for a WebSocket: the tunnel is allowed.' } },
+    { parameters: [query('port', 'Default: that of the service.', count)] },
+  ],
+  [
+    `GET ${node}/debug/${instance}`,
+    'relayTerminal',
+    'A terminal beside an app, or a command in its container.',
+    socket('The client sends its request as JSON, then input as binary messages. The agent sends the output, and finally the exit code.'),
+  ],
+];
+
+function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {
+  return rows.map(([route, operationId, description, responses, more]) => {
+    const inPath = [...route.matchAll(/\{(\w+)\}/g)].map(
+      ([, name = '']): Parameter => ({ name, in: 'path', required: true, description: `The ${name}.`, schema: text }),
+    );
+    const parameters = [...inPath, ...(more?.parameters ?? [])];
+    return [
+      route,
+      { operationId, tags: [tag], description, ...common, ...more, parameters, responses: { ...responses, default: failure } },
+    ];
+  });
+}
+
+/** By `METHOD PATH`. */
+export const otherRoutes: readonly [string, Route][] = [
+  ...routesOf('Changes', [changes]),
+  ...routesOf('Logins', logins, { security: [] }),
+  ...routesOf('Logins', passkeys),
+  ...routesOf('Agents', agents),
+  ...routesOf('Documentation', about, { security: [] }),
+];

@@ -54,6 +54,7 @@ import { advertised, type Listener, openListener } from './tls-listener.ts';
 import { announce } from '#controller/maintenance/controller-record.ts';
 import { Refusals } from './handshake-refusals.ts';
 import { denied, isDone, Signing } from './sign.ts';
+import { Credentials } from '#store/credentials.ts';
 import { AgentRelay } from './relay.ts';
 import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { SecretsApi } from './secrets.ts';
@@ -125,7 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const vault = new Vault({ ...options, keys: keyring });
   const secrets = new SecretsApi({ ...options, know, refusals, keys, vault });
   const joining = new Joining({ ...options, known }, signing);
-  const people = await createPeopleApi({ ...options, know, relay, secrets, keys });
+  const people = await createPeopleApi({ ...options, know, relay, secrets, keys, refusals, vault, credentials: new Credentials(options) });
   const handler = new Handler({ ...options, known, refusals, signing, secrets, keys, joining, people });
   const listener: Listener = await openListener({
     ...options,

@@ -1,4 +1,4 @@
-// Deletes old join tokens, waiting machines, and the records of people's expired certificates. Every controller does so: each deletion is guarded by the revision that it read.
+// Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every controller does so: each deletion is guarded by the revision that it read.
 import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/entry.ts';
@@ -34,7 +34,7 @@ export function startSweeping(options: SweepOptions): { cancel(): void } {
 
 /** Returns the number of deleted records. */
 export async function sweep({ store, clock, clusterId }: SweepOptions): Promise<number> {
-  const kinds = ['join-token', 'waiting-machine', 'client-certificate'] as const;
+  const kinds = ['join-token', 'waiting-machine', 'client-certificate', 'credential'] as const;
   const lists = await Promise.all(kinds.map((kind) => store.list(prefixOf(clusterId, kind))));
   const old = lists
     .flatMap(({ kvs }) => kvs)
@@ -42,7 +42,8 @@ export async function sweep({ store, clock, clusterId }: SweepOptions): Promise<
       const parsed = parseEntry(clusterId, kv);
       if (!parsed?.ok) return false;
       if (parsed.kind === 'join-token') return isOldToken(parsed.entry.record, clock.now());
-      if (parsed.kind === 'client-certificate') return (parseTimestamp(parsed.entry.record.expires_at) ?? 0) < clock.now();
+      if (parsed.kind === 'client-certificate' || parsed.kind === 'credential')
+        return (parseTimestamp(parsed.entry.record.expires_at) ?? 0) < clock.now();
       return parsed.kind === 'waiting-machine' && isOldMachine(parsed.entry.record, clock.now());
     });
   const outcomes = await commit(

@@ -131,6 +131,7 @@ async function show(dir: string, stage: Stage): Promise<void> {
     say(`   cd '${project}'`);
     say(`   export PATH="$PWD/node_modules/.bin:$PATH" PHOTONCLOUD_CONFIG=${dir}/config.toml`);
     say(`   dist/photoncloud-ctl status`);
+    say(`   The dashboard: ${(await cluster.ctlJson<{ url: string }>(['dashboard'])).url}`);
     await untilInterrupted();
     return;
   }

@@ -43,3 +43,43 @@ export interface ChangeNotice {
   kind: string;
   id: string;
 }
+
+/** A browser gets its session as a cookie. Other clients send a session or an API token as `Authorization: Bearer`. */
+export const loginPaths = {
+  /** GET → LoginMethods */
+  methods: '/v1/login/methods',
+  /** POST `{token}`, the fragment of a link */
+  link: '/v1/login/link',
+  /** GET: redirects to the provider, which redirects to the callback. That ends at `/`, or at `/login?error=TEXT`. */
+  oidc: '/v1/login/oidc',
+  oidcCallback: '/v1/login/oidc/callback',
+  /** POST → DeviceLogin */
+  device: '/v1/login/device',
+  /** POST `{device_code}` → DeviceSession */
+  deviceSession: '/v1/login/device/session',
+  /** POST → the options for the authenticator. Its response is the body for `passkey`. */
+  passkeyOptions: '/v1/login/passkey/options',
+  passkey: '/v1/login/passkey',
+  /** The same to add one, with `{response, name?}` as the second body. */
+  newPasskeyOptions: '/v1/passkeys/options',
+  newPasskey: '/v1/passkeys',
+  /** POST: ends the session */
+  logout: '/v1/logout',
+} as const;
+
+/** What works at this address, besides links. */
+export interface LoginMethods {
+  oidc: boolean;
+  passkey: boolean;
+}
+
+/** The person opens `url` and confirms `user_code` there. Meanwhile the client polls with `device_code`. */
+export interface DeviceLogin {
+  device_code: string;
+  user_code: string;
+  url: string;
+  interval_s: number;
+  expires_in_s: number;
+}
+
+export type DeviceSession = { waiting: 'authorization_pending' | 'slow_down' } | { token: string; expires_at: string };

@@ -27,6 +27,7 @@ import type { Action, DirectAction, StoreAction } from './command.ts';
 import { addApplyCommands } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
+import { addCredentialCommands } from './commands/credentials.ts';
 import { addDeleteCommand } from './commands/delete.ts';
 import { addDescribeCommand } from './commands/describe.ts';
 import { addDoctorCommand } from './commands/doctor/index.ts';
@@ -130,6 +131,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
   const operations = await import('#ops/index.ts');
+  const { credentialOperations } = await import('./direct-credentials.ts');
   const over: DirectContext['over'] = (options, exceptions) => {
     const unguarded = open(options);
     const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId, exceptions) };
@@ -149,7 +151,11 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
-    return { ...context, ops: directOperations(operations, context) };
+    const person = () => personOf(opened, clusterId, user);
+    return {
+      ...context,
+      ops: { ...directOperations(operations, context), ...credentialOperations(context, person, settings.username !== undefined) },
+    };
   };
   const { endpoints, learn } = await openLearnedEndpoints(settings, flags, env);
   const context = over(connectionOf({ ...settings, endpoints }, env));
@@ -245,6 +251,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addCredentialCommands(program, action, host.env);
   addAuditCommands(program, action);
   addAuthCommands(program, action);
   addLogsCommand(program, action);

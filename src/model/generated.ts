@@ -264,6 +264,7 @@ export interface Records {
   ClientCertificate?: ClientCertificate;
   ClusterMeta?: ClusterMeta;
   Controller?: Controller;
+  Credential?: Credential;
   Event?: Event;
   Grant?: Grant;
   IngressTable?: IngressTable;
@@ -277,6 +278,7 @@ export interface Records {
   MTLSPolicy?: MTLSPolicy;
   NodeReport?: NodeReport;
   Node?: Node;
+  OidcSettings?: OidcSettings;
   Quota?: Quota;
   RevokedCertificate?: RevokedCertificate;
   SecretValue?: SecretValue;
@@ -1654,6 +1656,108 @@ export interface ReasonDetails {
   [k: string]: string | number | string[];
 }
 /**
+ * An API token, a session, a login link or a passkey: key `credentials/{type}/{id}`. Contains only a hash of its secret, or a public key.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Credential".
+ */
+export interface Credential {
+  /**
+   * What it is.
+   */
+  type: 'token' | 'session' | 'link' | 'passkey';
+  /**
+   * Its id; not secret.
+   */
+  id: string;
+  /**
+   * The person or pipeline, as in the audit.
+   */
+  user: string;
+  /**
+   * What it may do.
+   *
+   * @maxItems 256
+   *
+   * Items: One role.
+   */
+  roles: {
+    /**
+     * The role.
+     */
+    role: 'viewer' | 'deployer' | 'operator' | 'admin';
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+  }[];
+  /**
+   * The credentials that it came from. It ends with each of them.
+   *
+   * @maxItems 8
+   *
+   * Items: `TYPE/ID`. `unlisted` is a certificate for the store that has no record.
+   */
+  sources: string[];
+  /**
+   * The person's groups at the OIDC provider that gave the roles.
+   *
+   * @maxItems 256
+   *
+   * Items: Name of a group.
+   */
+  groups?: string[];
+  /**
+   * The purpose of a token, the device of a passkey, or how a session logged in.
+   */
+  name?: string;
+  /**
+   * A SHA-256 in lower-case hex.
+   */
+  hash_sha256?: string;
+  /**
+   * The public half of a passkey.
+   */
+  passkey?: {
+    /**
+     * The authenticator's id for it, in base64url.
+     */
+    credential_id: string;
+    /**
+     * In COSE, as base64url.
+     */
+    public_key: string;
+    /**
+     * The only address at which it logs in.
+     */
+    origin: string;
+    /**
+     * Signature counter of the authenticator.
+     */
+    counter: number;
+    /**
+     * Time of the challenge of its last login. No older one is accepted.
+     */
+    used_at?: string;
+  };
+  /**
+   * When it was created.
+   */
+  created_at: string;
+  /**
+   * The person that created a token.
+   */
+  created_by?: string;
+  /**
+   * It is refused from then on.
+   */
+  expires_at: string;
+  /**
+   * When the certificate or token expires that it came from.
+   */
+  root_expires_at?: string;
+}
+/**
  * Something that happened: key `events/{kind}/{id}/{reason}`, for agents below `reports/{node_id}/`, bound to a lease. A repeated reason raises the count instead of adding a record.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2824,6 +2928,59 @@ export interface NodePolicy1 {
    * Whether people may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
+}
+/**
+ * The OpenID Connect provider at which people log in: key `oidc`.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "OidcSettings".
+ */
+export interface OidcSettings {
+  /**
+   * URL of the provider, with `https`. `http` is accepted only for 127.0.0.1.
+   */
+  issuer: string;
+  /**
+   * The cluster's id at the provider.
+   */
+  client_id: string;
+  /**
+   * Name of the secret, outside of stacks, that has the client secret; absent for a public client.
+   */
+  client_secret_name?: string;
+  /**
+   * Scopes to request besides `openid`.
+   *
+   * @maxItems 32
+   *
+   * Items: A scope.
+   */
+  scopes?: string[];
+  /**
+   * The claim with a person's groups, in the ID token or in the user info.
+   */
+  groups_claim?: string;
+  /**
+   * The roles of groups. A person without one of these groups is refused.
+   *
+   * @maxItems 256
+   *
+   * Items: One role of one group.
+   */
+  roles: {
+    /**
+     * Name of the group.
+     */
+    group: string;
+    /**
+     * The role.
+     */
+    role: 'viewer' | 'deployer' | 'operator' | 'admin';
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+  }[];
 }
 /**
  * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.

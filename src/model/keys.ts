@@ -16,7 +16,7 @@ export function deployerPrefix(clusterId: string): string {
   return `${roots.deployer}/${clusterId}/`;
 }
 
-/** Prefix of the encrypted values of secrets. Of people, only operators can read it. */
+/** Prefix of the encrypted values of secrets, and of the records of logins. Of people, only operators can read it. */
 export function secretsPrefix(clusterId: string): string {
   return `${roots.secrets}/${clusterId}/`;
 }

@@ -32,6 +32,8 @@ export interface RecordByKind {
   'job-output': t.JobOutput;
   controller: t.Controller;
   volume: t.Volume;
+  credential: t.Credential;
+  oidc: t.OidcSettings;
   'join-token': t.JoinToken;
   'waiting-machine': t.WaitingMachine;
   'service-address': t.ServiceAddress;
@@ -167,6 +169,8 @@ export const kinds = {
   'job-output': { title: 'JobOutput', schema: 'job-output', path: 'joboutput/{service}/{run_id}/{task}', aliases: [], operator: false },
   volume: { title: 'Volume', schema: 'volume', path: 'volumes/{service}/{slot}', aliases: ['volumes', 'vol'], operator: true },
   controller: { title: 'Controller', schema: 'controller', path: 'controllers/{controller_id}', aliases: ['controllers'], operator: false },
+  credential: { title: 'Credential', schema: 'credential', root: 'secrets', path: 'credentials/{type}/{id}', aliases: [], operator: false },
+  oidc: { title: 'OidcSettings', schema: 'oidc', root: 'secrets', path: 'oidc', aliases: [], operator: true },
   'join-token': {
     title: 'JoinToken',
     schema: 'join-token',

@@ -17,6 +17,18 @@ export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, sho
 // Registry logins
 export { listLogins, loginRegistry, logoutRegistry } from './registries.ts';
 
+// Tokens, sessions and passkeys
+export {
+  createApiToken,
+  createLoginLink,
+  deletePasskey,
+  endSession,
+  listApiTokens,
+  listPasskeys,
+  listSessions,
+  revokeApiToken,
+} from './credentials.ts';
+
 // Reading records
 export { followEvents, listEvents } from './events.ts';
 export { describeRecords } from './records/describe.ts';

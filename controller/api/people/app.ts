@@ -1,6 +1,7 @@
 // The controller's API for people; src/api/people-protocol.ts defines it. Every controller serves it, leader or not.
 // Guarantees: every error has the form of RFC 9457. No cache keeps an answer, and no browser shows one as a page.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import cookies from '@fastify/cookie';
 import Fastify, { type FastifyReply, type FastifyRequest } from 'fastify';
 import { mediaTypes } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -9,9 +10,12 @@ import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import type { ContextParts } from './context.ts';
 import { apiErrorOf } from './errors.ts';
+import { addLoginRoutes, type LoginOptions } from './logins.ts';
+import { addOidcRoutes } from './oidc.ts';
 import { addOperationRoutes } from './operations.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { addRelayRoutes } from './person-agents.ts';
+import { addPasskeyRoutes } from './passkeys.ts';
 
 export interface PeopleApi {
   /** Each as `METHOD PATH`. */
@@ -21,7 +25,9 @@ export interface PeopleApi {
   close(): void;
 }
 
-export async function createPeopleApi(given: Omit<ContextParts, 'owners'> & CallersOptions): Promise<PeopleApi> {
+export async function createPeopleApi(
+  given: Omit<ContextParts, 'owners'> & CallersOptions & Pick<LoginOptions, 'vault'>,
+): Promise<PeopleApi> {
   const { log, random } = given;
   const options = { ...given, callers: new Callers(given), owners: new OwnerCache(given) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
@@ -47,6 +53,7 @@ export async function createPeopleApi(given: Omit<ContextParts, 'owners'> & Call
     if (raw.httpVersionMajor === 2) reply.removeHeader('connection');
     done();
   });
+  await app.register(cookies);
   // A form of a foreign page can send text/plain.
   app.removeContentTypeParser('text/plain');
   app.setErrorHandler(refuse);
@@ -57,6 +64,9 @@ export async function createPeopleApi(given: Omit<ContextParts, 'owners'> & Call
   addChangesRoute(app, options);
   addRelayRoutes(app, options);
   addDocumentRoutes(app);
+  addLoginRoutes(app, options);
+  addOidcRoutes(app, options);
+  addPasskeyRoutes(app, options);
   await app.ready();
   const close = (): void => {
     options.callers.close();

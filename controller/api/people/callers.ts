@@ -1,6 +1,6 @@
 // Finds out which person a request is from.
 // Guarantees: ends open requests within seconds if their credential is no longer accepted, or its roles have changed. Each credential has
-// a budget of open requests, and each address one of failures.
+// a budget of open requests, and each address one of failures and attempts to log in. A cookie or a certificate counts for no foreign page.
 // The caller must: call `close`.
 import type { TLSSocket } from 'node:tls';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -10,11 +10,16 @@ import { PhotonError } from '#model/errors.ts';
 import { sameJson } from '#model/json.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { type Holder, holderOf, holderOfCertificate, parseSecret } from '#plan/access/credentials.ts';
+import { isCrossSite } from '#plan/access/cross-site.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { HttpsListener } from '#platform/net/https-listener.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
+import type { Credentials } from '#store/credentials.ts';
+import type { Refusals } from '#controller/api/handshake-refusals.ts';
+import { addressOf, Cookie, originOf } from './browser.ts';
 import { HttpError } from './errors.ts';
 
 /** An authenticated request. */
@@ -22,25 +27,32 @@ export interface Caller {
   person: Person;
   /** Names the credential, and is no secret. */
   credential: string;
+  /** What a link or a passkey of this person inherits. */
+  holder: Holder;
+  /** The address of the API, as the caller reaches it. */
+  origin: string;
   /** Fires when the response has ended, or its connection. */
   signal: AbortSignal;
 }
 
 /** What a request has presented. */
 interface Credential {
+  type: 'bearer' | 'cookie' | 'certificate';
   id: string;
   /** Undefined if it is not accepted now. Throws `store_*` if that is unknown. */
-  person(): Promise<Person | undefined>;
+  holder(): Promise<Holder | undefined>;
 }
 
 interface OpenRequests {
   credential: Credential;
   /** Each with its person at the time of the request. */
-  responses: Map<FastifyReply['raw'], Person>;
+  responses: Map<FastifyReply['raw'], Holder>;
 }
 
 export interface CallersOptions extends ClientsOptions {
   log: Log;
+  credentials: Credentials;
+  refusals: Refusals;
   /** As that of the listener: unknown callers must not take the room of people. */
   know: HttpsListener['know'];
 }
@@ -53,6 +65,7 @@ export class Callers {
   readonly #options: CallersOptions;
   readonly #certificates: ListedClients;
   readonly #failures: FailureLimit;
+  readonly #attempts: FailureLimit;
   /** By the id of their credential. */
   readonly #open = new Map<string, OpenRequests>();
   readonly #admitted = new WeakMap<FastifyRequest, Caller>();
@@ -62,6 +75,7 @@ export class Callers {
     this.#options = options;
     this.#certificates = new ListedClients(options);
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
+    this.#attempts = new FailureLimit({ clock: options.clock, burst: 60, refillMs: 1000, maxAddresses: 4096 });
     this.#checks = repeat(options.clock, checkEveryMs, 'api_people', () => this.#check());
   }
 
@@ -70,20 +84,44 @@ export class Callers {
     const ended = new AbortController();
     response.once('close', () => ended.abort());
     const credential = this.#credentialOf(request);
-    const person = await credential?.person();
-    if (!credential || !person) throw this.#refusal(request);
+    if (credential?.type !== 'bearer') refuseCrossSite(request);
+    const holder = await credential?.holder();
+    if (!credential || !holder) throw this.#unknown(request, credential);
     if (ended.signal.aborted) throw new PhotonError('aborted', 'the connection has closed');
     const open = this.#open.get(credential.id) ?? { credential, responses: new Map() };
     if (open.responses.size >= mostOpen) throw new HttpError(429, 'api_denied', `you have ${mostOpen} open requests already`);
     this.#open.set(credential.id, open);
-    open.responses.set(response, person);
+    open.responses.set(response, holder);
     ended.signal.addEventListener('abort', () => {
       open.responses.delete(response);
       if (open.responses.size === 0) this.#open.delete(credential.id);
     });
     this.#options.know(request.raw.socket, credential.id);
-    this.#admitted.set(request, { person, credential: credential.id, signal: ended.signal });
+    const person = { name: holder.user, roles: holder.roles };
+    this.#admitted.set(request, { person, holder, origin: originOf(request), credential: credential.id, signal: ended.signal });
   };
+
+  /** The same for the routes that need no login. A foreign page could log a browser in as another person. */
+  readonly admitStranger = async (request: FastifyRequest): Promise<void> => refuseCrossSite(request);
+
+  /** Counts a stranger's request that costs a signature or a call to the OIDC provider. Throws `api_denied` after too many. */
+  countAttempt(request: FastifyRequest): void {
+    if (this.#attempts.fail(senderOf(addressOf(request))) === 'limited') throw tooMany();
+  }
+
+  /** Audits a failed login, and returns its error. `reason`: a code. */
+  refusal(request: FastifyRequest, reason: string, message: string, next: string, actor = 'anonymous'): HttpError {
+    const remote = addressOf(request);
+    this.#options.refusals.note({ actor: actor.slice(0, 256), action: 'login_refused', subject: remote, reason });
+    if (this.#failures.fail(senderOf(remote)) === 'limited') return tooMany();
+    this.#options.log.warn({ remote, reason }, 'refused a login');
+    return new HttpError(401, 'api_denied', message, { next });
+  }
+
+  /** The bearer token, else the cookie of the session. */
+  secretOf(request: FastifyRequest): string | undefined {
+    return bearerOf(request) ?? new Cookie(this.#options.clusterId, 'session').read(request);
+  }
 
   /** The caller of a request that has passed `admit`. */
   of(request: FastifyRequest): Caller {
@@ -98,34 +136,57 @@ export class Callers {
     for (const { responses } of this.#open.values()) for (const response of responses.keys()) if (response.headersSent) response.destroy();
   }
 
-  #credentialOf({ headers, raw }: FastifyRequest): Credential | undefined {
-    // A browser adds the person's certificate also to requests of foreign pages.
-    if (headers.origin !== undefined) throw new PhotonError('api_denied', 'web pages may not use this API');
+  #credentialOf(request: FastifyRequest): Credential | undefined {
+    const secret = this.secretOf(request);
+    if (secret !== undefined) {
+      const type = bearerOf(request) === undefined ? 'cookie' : 'bearer';
+      const holder = async (): Promise<Holder | undefined> => {
+        const entry = await this.#options.credentials.verify(secret, type === 'cookie' ? ['session'] : ['session', 'token']);
+        return entry && holderOf(entry.record);
+      };
+      const named = parseSecret(secret);
+      return { type, id: `${named?.type}/${named?.id}`, holder };
+    }
     // TLS has checked that the client has the key.
-    const [leaf] = presentedLeaf(raw.socket as TLSSocket);
+    const [leaf] = presentedLeaf(request.raw.socket as TLSSocket);
     if (!leaf) return undefined;
     const id = fingerprintSha256(leaf);
-    const person = async (): Promise<Person | undefined> => {
+    const holder = async (): Promise<Holder | undefined> => {
       const client = await this.#certificates.find(id);
-      return client && { name: client.user, roles: [{ role: client.role }] };
+      return client && holderOfCertificate(client);
     };
-    return { id, person };
+    return { type: 'certificate', id, holder };
   }
 
-  #refusal({ ip }: FastifyRequest): HttpError {
-    if (this.#failures.fail(senderOf(ip)) === 'limited')
-      return new HttpError(429, 'api_denied', 'too many failed logins from your address');
-    this.#options.log.warn({ remote: ip }, 'refused an unknown client of the API');
-    return new HttpError(401, 'api_denied', 'you are not logged in', { next: 'Log in: photoncloud-ctl login URL' });
+  #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
+    const next = 'Log in: photoncloud-ctl login URL';
+    const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
+    const error = credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);
+    // A browser needs the status 401 to show the login page.
+    return error && credential.type !== 'cookie' ? error : new HttpError(401, 'api_denied', 'you are not logged in', { next });
   }
 
   async #check(): Promise<void> {
     for (const { credential, responses } of this.#open.values()) {
       const admitted = [...responses];
-      const [found] = await Promise.allSettled([credential.person()]);
+      const [found] = await Promise.allSettled([credential.holder()]);
       // While the store does not answer, nothing is known to have changed.
       if (found.status === 'rejected') continue;
-      for (const [response, person] of admitted) if (!found.value || !sameJson(found.value, person)) response.destroy();
+      for (const [response, holder] of admitted) if (!found.value || !sameJson(found.value, holder)) response.destroy();
     }
   }
+}
+
+/** Other schemes are not ours: a browser adds Basic by itself. */
+function bearerOf({ headers }: FastifyRequest): string | undefined {
+  return /^Bearer +(.*)$/i.exec(headers.authorization ?? '')?.[1];
+}
+
+function refuseCrossSite(request: FastifyRequest): void {
+  if (isCrossSite(request.headers, originOf(request)))
+    throw new PhotonError('api_denied', 'other web pages and forms may not use this API', { expected: 'content-type: application/json' });
+}
+
+function tooMany(): HttpError {
+  return new HttpError(429, 'api_denied', 'too many attempts to log in from your address', { next: 'Wait a minute' });
 }

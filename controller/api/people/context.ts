@@ -6,8 +6,10 @@ import { PhotonError } from '#model/errors.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { AgentsContext } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { CredentialsContext } from '#ops/credentials.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
+import type { Credentials } from '#store/credentials.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
 import type { SecretsApi } from '#controller/api/secrets.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
@@ -19,12 +21,13 @@ import { storeAccessOf } from './person-store.ts';
 export interface ContextParts extends AgentAccess, Pick<OpContext, 'random'> {
   secrets: SecretsApi;
   keys: KeyApi;
+  credentials: Credentials;
 }
 
 /** Fits every operation. */
-export type PersonContext = StackContext & ImagesContext & KeysContext & AgentsContext<WebSocket>;
+export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket>;
 
-export function contextFor(parts: ContextParts, { person, signal }: Caller): PersonContext {
+export function contextFor(parts: ContextParts, { holder, origin, person, signal }: Caller): PersonContext {
   const { clock, clusterId, keys, random, secrets } = parts;
   const refuse = (what: string): never => {
     throw new PhotonError('unsupported', `the controller can't read ${what} of your machine`);
@@ -41,6 +44,7 @@ export function contextFor(parts: ContextParts, { person, signal }: Caller): Per
     openSecrets: () =>
       Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(bodyOf(request))))),
     askAboutKey: (request) => keys.answer(person, readKeyRequest(bodyOf(request))),
+    logins: { credentials: parts.credentials, holder, urls: () => Promise.resolve([origin]) },
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };

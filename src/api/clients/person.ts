@@ -1,6 +1,7 @@
 // How a person reaches the APIs of a cluster: with which certificate, and at which controllers.
 import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { ClientCertificate } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { trustedRoots } from '#plan/security/ca-record.ts';
@@ -19,8 +20,15 @@ const controllerMs = 5000;
 
 /** The caller must call `close`. Throws `api_denied` if the store does not list the person's certificate, and the person may not register another. */
 export async function openIdentity(options: PersonOptions): Promise<{ own: ClientIdentity; role: PersonRole }> {
-  const listed = await listedIdentity(options);
-  return { own: listed ?? (await register(options)), role: listed?.role ?? 'operator' };
+  const listed = await listedCertificate(options);
+  if (listed && options.certificate) return { own: { ...options.certificate, close: () => Promise.resolve() }, role: listed.role };
+  return { own: await register(options), role: 'operator' };
+}
+
+/** The URLs of the live controllers. */
+export async function controllerApis({ clusterId, store }: Pick<PersonOptions, 'clusterId' | 'store'>): Promise<string[]> {
+  const controllers = (await store.list(prefixOf(clusterId, 'controller'))).kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
+  return controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
 }
 
 /** Calls `use` with each live controller and its root, or with those at `only`, until a call does not throw `api_unreachable`. */
@@ -29,9 +37,7 @@ export async function withController<R>(
   use: (api: string, rootPem: string) => Promise<R>,
   only?: readonly string[],
 ): Promise<R> {
-  const [{ kvs }, { kv }] = await Promise.all([store.list(prefixOf(clusterId, 'controller')), store.get(keyOf(clusterId, 'ca'))]);
-  const controllers = kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
-  const apis = controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
+  const [apis, { kv }] = await Promise.all([controllerApis({ clusterId, store }), store.get(keyOf(clusterId, 'ca'))]);
   const authorities = kv && parseEntry(clusterId, kv);
   const roots = authorities?.ok && authorities.kind === 'ca' ? trustedRoots(authorities.entry.record) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
@@ -49,17 +55,12 @@ export async function withController<R>(
   throw last;
 }
 
-/** The operator's own certificate, if `store credentials` has listed it. */
-async function listedIdentity({
-  certificate,
-  clusterId,
-  store,
-}: PersonOptions): Promise<(ClientIdentity & { role: PersonRole }) | undefined> {
+/** The record of the person's own certificate, if `store credentials` has listed it. */
+export async function listedCertificate({ certificate, clusterId, store }: PersonOptions): Promise<ClientCertificate | undefined> {
   if (!certificate) return undefined;
   const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
   const parsed = kv && parseEntry(clusterId, kv);
-  if (!parsed?.ok || parsed.kind !== 'client-certificate') return undefined;
-  return { ...certificate, role: parsed.entry.record.role, close: () => Promise.resolve() };
+  return parsed?.ok && parsed.kind === 'client-certificate' ? parsed.entry.record : undefined;
 }
 
 function register(options: PersonOptions): Promise<ClientIdentity> {

@@ -400,6 +400,17 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'ROLE', cell: (r) => r.role },
     { name: 'EXPIRES', cell: (r, view) => untilOf(r.expires_at, view.nowMs) },
   ],
+  credential: [
+    { name: 'TYPE', cell: (r) => r.type },
+    { name: 'ID', cell: (r) => r.id },
+    { name: 'USER', cell: (r) => r.user },
+    { name: 'EXPIRES', cell: (r) => r.expires_at },
+  ],
+  oidc: [
+    { name: 'ISSUER', cell: (r) => r.issuer },
+    { name: 'CLIENT', cell: (r) => r.client_id },
+    { name: 'GROUPS', cell: (r) => [...new Set(r.roles.map(({ group }) => group))].join(',') },
+  ],
   'join-token': [
     { name: 'TOKEN', cell: (r) => r.token_id },
     { name: 'STATE', cell: (r, view) => stateCell(tokenState(r, view.nowMs)) },

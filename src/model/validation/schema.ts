@@ -12,6 +12,7 @@ import clientCertificate from '#schemas/client-certificate.json' with { type: 'j
 import clusterMeta from '#schemas/cluster-meta.json' with { type: 'json' };
 import common from '#schemas/common.json' with { type: 'json' };
 import controller from '#schemas/controller.json' with { type: 'json' };
+import credential from '#schemas/credential.json' with { type: 'json' };
 import event from '#schemas/event.json' with { type: 'json' };
 import grant from '#schemas/grant.json' with { type: 'json' };
 import quota from '#schemas/quota.json' with { type: 'json' };
@@ -25,6 +26,7 @@ import liveness from '#schemas/liveness.json' with { type: 'json' };
 import mtlsPolicy from '#schemas/mtls-policy.json' with { type: 'json' };
 import node from '#schemas/node.json' with { type: 'json' };
 import nodeReport from '#schemas/node-report.json' with { type: 'json' };
+import oidc from '#schemas/oidc.json' with { type: 'json' };
 import revokedCertificate from '#schemas/revoked-certificate.json' with { type: 'json' };
 import masterKeys from '#schemas/master-keys.json' with { type: 'json' };
 import secret from '#schemas/secret.json' with { type: 'json' };
@@ -79,6 +81,8 @@ const files: Record<SchemaFile, unknown> = {
   'client-certificate': clientCertificate,
   'cluster-meta': clusterMeta,
   controller,
+  credential,
+  oidc,
   event,
   'ingress-table': ingressTable,
   'instance-report': instanceReport,

@@ -51,8 +51,13 @@ export function writerOf(kind: Kind): string {
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
-/** Throws `unsupported` for the records of secrets, even with `force`: only a controller can check and encrypt a change. */
+/** Throws `unsupported` for the records of secrets and credentials, even with `force`: a change needs checks of its own. */
 export function refuseSecrets(kind: Kind): void {
+  if (kind === 'credential')
+    throw new PhotonError('unsupported', 'tokens, sessions and passkeys have their own commands; nothing was changed', {
+      where: kind,
+      next: 'See: photoncloud-ctl token --help',
+    });
   if (kind !== 'secret' && kind !== 'secret-value') return;
   throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {
     where: kind,

@@ -135,6 +135,16 @@ export const operationRules = {
   finishUpgrade: { role: 'admin', changes: true },
   readUpgradeState: { role: 'viewer' },
 
+  // Tokens, sessions and passkeys. Each checks whose they are.
+  createApiToken: { role: 'admin', changes: true, isSecret: true },
+  listApiTokens: { role: 'viewer', forStacks: true },
+  revokeApiToken: { role: 'viewer', forStacks: true, changes: true },
+  listSessions: { role: 'viewer', forStacks: true },
+  endSession: { role: 'viewer', forStacks: true, changes: true },
+  listPasskeys: { role: 'viewer', forStacks: true },
+  deletePasskey: { role: 'viewer', forStacks: true, changes: true },
+  createLoginLink: { role: 'viewer', forStacks: true, changes: true, isSecret: true },
+
   // Through agents
   findDebugInstance: { role: 'viewer', forStacks: true },
   findRunningInstances: { role: 'viewer', forStacks: true },

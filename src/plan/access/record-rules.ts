@@ -102,6 +102,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // A listed certificate is a login with any name and role, and outlives the credential of its writer.
   'client-certificate': { toWrite: 'admin' },
   'api-request': { toRead: 'none', toWrite: 'none' },
+  credential: { toRead: 'none', toWrite: 'none' },
+  oidc: { toWrite: 'admin' },
   'node-report': ofCluster,
   'join-token': ofCluster,
   'waiting-machine': ofCluster,

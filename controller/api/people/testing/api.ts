@@ -1,7 +1,7 @@
 // The API of a controller on a store in memory, for tests.
 import { rm } from 'node:fs/promises';
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
-import { request } from 'node:https';
+import { type Agent, request } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { operationPath } from '#api/people-protocol.ts';
@@ -12,10 +12,12 @@ import { timestamp } from '#model/time.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
+import { Credentials } from '#store/credentials.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from '#controller/api/server.ts';
@@ -28,6 +30,8 @@ export interface TestRequest {
   headers?: OutgoingHttpHeaders;
   certificate?: Pick<ClientIdentity, 'certPem' | 'keyPem'>;
   controller?: number;
+  /** Keeps connections, for many requests. */
+  agent?: Agent | undefined;
 }
 
 export type TestApi = Awaited<ReturnType<typeof startTestApi>>;
@@ -56,9 +60,9 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   const identities: ClientIdentity[] = [];
   const url = (controller = 0): string => `https://127.0.0.1:${apis[controller]?.address.port}`;
   /** Resolves with the headers of the response. */
-  const send = (path: string, { body, certificate, controller, headers, method }: TestRequest = {}): Promise<IncomingMessage> =>
+  const send = (path: string, { agent, body, certificate, controller, headers, method }: TestRequest = {}): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
-      const tls = { ca: authorities.root.certPem, cert: certificate?.certPem, key: certificate?.keyPem, agent: false };
+      const tls = { ca: authorities.root.certPem, cert: certificate?.certPem, key: certificate?.keyPem, agent: agent ?? false };
       const type = body === undefined ? {} : { 'content-type': 'application/json' };
       request(url(controller) + path, { ...tls, method, headers: { ...type, ...headers } }, resolve)
         .on('error', reject)
@@ -76,6 +80,11 @@ export async function startTestApi(controllers = 1, log = silentLog) {
       const identity = await registerClient({ ...ports, user, role });
       identities.push(identity);
       return identity;
+    },
+    /** The headers of a new API token. */
+    async token(roles: RoleBinding[], user = 'pipeline'): Promise<{ authorization: string }> {
+      const credentials = new Credentials({ ...ports, audit: openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) }) });
+      return { authorization: `Bearer ${(await credentials.create({ type: 'token', user, roles, sources: [] })).secret}` };
     },
     /** Calls an operation. `query` starts with a question mark. */
     async call(name: string, input: unknown, { query = '', ...more }: TestRequest & { query?: string } = {}) {

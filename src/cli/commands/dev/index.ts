@@ -12,6 +12,7 @@ import { sha256Hex } from '#model/digest.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
 import type { Node } from '#model/generated.ts';
 import type { Terminal } from '#cli/context.ts';
+import { linkToPrint } from '#cli/commands/credentials.ts';
 import { host, type Ports, reservePorts } from './ports.ts';
 import { Machine } from './processes.ts';
 import type { GlobalFlags } from '#cli/options.ts';
@@ -58,6 +59,8 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     await machine.untilListening('photoncloud-agent', ports.agentHealth);
     terminal.out(`agent       node ${nodeId}, ${await driversIn(agentConfig)}\n`);
     terminal.out(`routes      ${await routesIn(agentConfig)}\n`);
+    const createLink = async () => JSON.parse(await ctl(['dashboard', '-o', 'json'])) as { url: string };
+    terminal.out(`dashboard   ${await linkToPrint(terminal.interactive || !process.env['JOURNAL_STREAM'], createLink)}\n`);
     terminal.out(
       `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  photoncloud-ctl status\n\nIt runs until Ctrl-C.\n`,
     );

@@ -30,6 +30,7 @@ import { createRecoveryKey, type OpenedBackup, recoveryKeyText, saveBackupKeys }
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from './access.ts';
 import { insist, runAsAdmin } from './admin.ts';
 import type { InstallHost } from './command.ts';
+import { linkToPrint } from '#cli/commands/credentials.ts';
 import { outputOf, readMachine } from './facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd } from './machine.ts';
 import { openBackup, restoreCluster } from './restore.ts';
@@ -294,9 +295,15 @@ The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, an
     return performance.now() > until || troubles.every(({ result }) => result !== 'fail') || undefined;
   });
   if (printTroubles(terminal, troubles)) return exitCodes.failed;
+  if (!existsSync(installPaths.ca)) {
+    terminal.out(`\nThis node of ${clusterId} is ready.\n`);
+    return exitCodes.done;
+  }
+  // Tools that install machines keep the output.
+  const link = await linkToPrint(terminal.interactive, () => runAsAdmin(host, ['dashboard']));
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
   photoncloud-ctl node add root@HOST         add a machine`;
-  terminal.out(existsSync(installPaths.ca) ? `\nThe cluster ${clusterId} is ready.${next}\n` : `\nThis node of ${clusterId} is ready.\n`);
+  terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link}\n`);
   return exitCodes.done;
 }

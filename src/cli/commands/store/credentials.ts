@@ -7,8 +7,11 @@ import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type PersonRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
+import { includesRoles } from '#plan/access/credentials.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { Write } from '#store/commit.ts';
+import { Credentials, type CredentialsOptions, deletionOf } from '#store/credentials.ts';
 import { saveCredentials } from './client-config.ts';
 import { commitAudited } from '#ops/audit/commit.ts';
 import type { DirectContext } from '#cli/context.ts';
@@ -50,7 +53,8 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     }
     if (revoke) {
       await access.revoke(client);
-      const writes = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
+      const listed = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
+      const writes = [...listed, ...(await loginsBeyond(admin, user, []))];
       await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
       return exitCodes.done;
@@ -58,7 +62,9 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     await access.grant(client);
     const granted = (await access.people(user)).find((one) => one.user === user)?.role;
     const issued = storeCa.client(client, lifetimeMs);
-    const writes = granted ? await listings(admin, { user, role: granted }, issued) : [];
+    const writes = granted
+      ? [...(await listings(admin, { user, role: granted }, issued)), ...(await loginsBeyond(admin, user, [{ role: granted }]))]
+      : [];
     await commitAudited(admin, { writes }, [{ action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) }]);
     const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
     const written = await saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
@@ -84,4 +90,10 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
 async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {
   const found = await listKind(context, 'client-certificate');
   return found.flatMap((one) => (one.ok && one.kind === 'client-certificate' && one.entry.record.user === user ? [one.entry] : []));
+}
+
+/** Deletes the person's sessions, links and passkeys with more roles: a certificate without a record would not end them. */
+async function loginsBeyond(context: CredentialsOptions, user: string, roles: RoleBinding[]): Promise<Write[]> {
+  const all = await new Credentials(context).list();
+  return all.filter(({ record }) => record.user === user && !includesRoles(roles, record.roles)).map(deletionOf);
 }

@@ -1,0 +1,71 @@
+// The routes with which a browser logs in by a link, and out.
+// Guarantees: a link gives at most one session, also if two controllers get it at the same time.
+import { isIP } from 'node:net';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { type LoginMethods, loginPaths } from '#api/people-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import { isObject } from '#model/json.ts';
+import { credentialRules, type Holder, holderOf } from '#plan/access/credentials.ts';
+import type { Write } from '#store/commit.ts';
+import { type Credentials, deletionOf } from '#store/credentials.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { Clock } from '#platform/ports.ts';
+import { Cookie, originOf } from './browser.ts';
+import type { Callers } from './callers.ts';
+
+export interface LoginOptions {
+  callers: Callers;
+  credentials: Credentials;
+  vault: Vault;
+  clock: Clock;
+  clusterId: string;
+}
+
+/** Strangers send these bodies. */
+export const bodyLimit = 16 * 1024;
+
+export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): void {
+  const { callers, clusterId, credentials } = options;
+  const open = { onRequest: callers.admitStranger, bodyLimit };
+  app.get(loginPaths.methods, open, async (request, reply) => {
+    const methods: LoginMethods = { oidc: (await credentials.oidc()) !== undefined, passkey: hostNameOf(originOf(request)) !== undefined };
+    await reply.send(methods);
+  });
+  app.post(loginPaths.link, open, async (request, reply) => {
+    const link = await credentials.verify(textIn(request, 'token'), ['link']);
+    if (!link)
+      throw callers.refusal(request, 'link', 'this link was used already, or has expired', 'Print a new one: photoncloud-ctl dashboard');
+    await startSession(options, reply, { ...holderOf(link.record), name: 'link' }, deletionOf(link));
+    await reply.code(204).send();
+  });
+  app.post(loginPaths.logout, open, async (request, reply) => {
+    const session = await credentials.verify(callers.secretOf(request) ?? '', ['session']);
+    if (session) await credentials.delete(session.record, session.record.user);
+    new Cookie(clusterId, 'session').clear(reply);
+    await reply.code(204).send();
+  });
+}
+
+/** Sets the cookie of a new session. `name`: how the person has logged in. Throws as `Credentials.create`. */
+export async function startSession(
+  { clusterId, credentials }: LoginOptions,
+  reply: FastifyReply,
+  holder: Holder & { name: string },
+  spent?: Write,
+): Promise<void> {
+  const { secret } = await credentials.create({ type: 'session', ...holder }, spent);
+  new Cookie(clusterId, 'session').set(reply, secret, credentialRules.session.lifetimeMs);
+}
+
+/** A field of the body. Throws `invalid_argument`. */
+export function textIn({ body }: FastifyRequest, field: string): string {
+  const text = isObject(body) ? body[field] : undefined;
+  if (typeof text === 'string') return text;
+  throw new PhotonError('invalid_argument', 'is missing', { where: `$.${field}`, expected: 'a string' });
+}
+
+/** Undefined for an IP address. */
+export function hostNameOf(origin: string): string | undefined {
+  const { hostname } = new URL(origin);
+  return hostname.startsWith('[') || isIP(hostname) !== 0 ? undefined : hostname;
+}

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import { loginPaths } from '#api/people-protocol.ts';
+import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
+import { keyOf } from '#model/keys.ts';
+import type { CredentialSummary } from '#ops/credentials.ts';
+import { startTestApi, type TestApi } from './testing/api.ts';
+import { audited, browserOf, cookieOf, post, sessionOf } from './testing/logins.ts';
+
+const accounts: Record<string, Account> = {
+  anna: { email: 'anna@example.com', email_verified: true, groups: ['staff', 'shop-team', 'other'] },
+  bert: { email: 'anna@example.com', email_verified: false, groups: ['staff'] },
+  cleo: {},
+  dave: { groups: ['other'] },
+};
+const roles = [
+  { group: 'staff', role: 'viewer' },
+  { group: 'shop-team', role: 'deployer', stack: 'shop' },
+];
+
+describe('logins at an OIDC provider', () => {
+  let api: TestApi;
+  let provider: OidcProvider;
+  const configure = (fields: object = {}) =>
+    api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', client_secret_name: 'oidc', roles, ...fields });
+  before(async () => {
+    api = await startTestApi(2);
+    provider = await startOidcProvider(accounts, api.url() + loginPaths.oidcCallback);
+    const secret = { name: 'oidc', value: Buffer.from(provider.clientSecret).toString('base64') };
+    const { body, status } = await api.call('setSecret', secret, { certificate: await api.certificate('operator') });
+    assert.equal(status, 200, JSON.stringify(body));
+    await configure();
+  });
+  after(async () => {
+    await provider.close();
+    await api.close();
+  });
+
+  async function begin(account: string): Promise<{ path: string; cookie: string }> {
+    const begun = (await api.send(loginPaths.oidc)).resume();
+    const back = new URL(await provider.logIn(begun.headers.location ?? '', account));
+    return { path: back.pathname + back.search, ...cookieOf(begun) };
+  }
+  /** At the other controller, which has the same address behind a proxy. */
+  async function finish({ cookie, path }: { path: string; cookie: string }) {
+    const response = (await api.send(path, { controller: 1, headers: { cookie, host: new URL(api.url()).host } })).resume();
+    const error = new URL(response.headers.location ?? '', api.url()).searchParams.get('error');
+    return { error, headers: { cookie: cookieOf(response).cookie } };
+  }
+
+  test('a browser begins at one controller, ends at another, and gets the roles of its groups', async () => {
+    const begun = await begin('anna');
+    const { error, headers } = await finish(begun);
+    const session = (await sessionOf(api, { headers })) as CredentialSummary;
+    assert.deepEqual([error, session.user], [null, 'oidc/anna@example.com']);
+    assert.deepEqual(session.roles, [{ role: 'viewer' }, { role: 'deployer', stack: 'shop' }]);
+    assert.match((await finish(begun)).error ?? '', /invalid_grant/);
+    const named = { headers: { ...headers, 'x-forwarded-host': 'cloud.example' } };
+    assert.match((await post(api, loginPaths.newPasskeyOptions, {}, named)).body['detail'] ?? '', /would outlive your account/);
+  });
+
+  test("another browser can't finish a login", async () => {
+    const [own, foreign] = [await begin('anna'), await begin('bert')];
+    assert.match((await finish({ ...foreign, cookie: '' })).error ?? '', /began in another browser/);
+    assert.match((await finish({ ...foreign, cookie: own.cookie })).error ?? '', /"state"/);
+  });
+
+  test('a refusal names the missing claim, or the groups without a role', async () => {
+    assert.match((await finish(await begin('cleo'))).error ?? '', /the claim "groups" is missing .* sub/);
+    assert.match((await finish(await begin('dave'))).error ?? '', /no group in the claim "groups" has a role in this cluster: other/);
+    await audited(api, { actor: 'oidc/cleo', action: 'login_refused', reason: 'missing_claim' });
+  });
+
+  test('the device flow gives a session as a bearer token, and an unverified address is not the name', async () => {
+    const { device_code, url = '' } = (await post(api, loginPaths.device, {})).body;
+    const poll = () => post(api, loginPaths.deviceSession, { device_code }, { controller: 1 });
+    assert.deepEqual((await poll()).body, { waiting: 'authorization_pending' });
+    await provider.logIn(url, 'bert');
+    const headers = { authorization: `Bearer ${(await poll()).body['token']}` };
+    assert.equal(((await sessionOf(api, { headers })) as CredentialSummary).user, 'oidc/bert');
+    assert.equal((await poll()).status, 401);
+  });
+
+  test('sessions and their links end if their group loses its role, or the provider changes', async (t) => {
+    t.after(() => configure());
+    const [anna, bert] = [await browserOf(api, await finish(await begin('anna'))), await finish(await begin('bert'))];
+    await configure({ roles: roles.slice(0, 1) });
+    assert.deepEqual([await sessionOf(api, anna), typeof (await sessionOf(api, bert))], [401, 'object']);
+    await configure({ issuer: 'http://127.0.0.1:1' });
+    assert.equal(await sessionOf(api, bert), 401);
+    assert.match((await post(api, loginPaths.device, {})).body['detail'] ?? '', /could not reach the OIDC provider/);
+  });
+});

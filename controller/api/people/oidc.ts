@@ -1,0 +1,179 @@
+// Logs people in at the cluster's OpenID Connect provider: browsers by the code flow with PKCE, the CLI by the device flow.
+// Guarantees: each step may reach another controller. The provider's tokens are read once and never stored.
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type * as Library from 'openid-client';
+import { type DeviceLogin, type DeviceSession, loginPaths } from '#api/people-protocol.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { OidcSettings } from '#model/generated.ts';
+import { scopeOf } from '#model/secrets.ts';
+import type { Holder } from '#plan/access/credentials.ts';
+import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
+import { Cookie, originOf } from './browser.ts';
+import { bodyLimit, type LoginOptions, startSession, textIn } from './logins.ts';
+
+interface Provider {
+  library: typeof Library;
+  config: Library.Configuration;
+  settings: OidcSettings;
+  scope: string;
+}
+
+type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpers;
+
+const loginMs = 600_000;
+/** How long the provider's description is used, so that strangers can't make the controller fetch it all the time. */
+const freshMs = 60_000;
+const timeoutS = 10;
+
+export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
+  const oidc = new OidcLogins(options);
+  const open = { onRequest: options.callers.admitStranger, bodyLimit };
+  // A person sees these responses, so the login page shows the error.
+  const redirecting = (step: 'begin' | 'finish') => async (request: FastifyRequest, reply: FastifyReply) => {
+    const place = await oidc[step](request, reply).catch((thrown: unknown) => {
+      const error = asPhotonError(thrown);
+      if (error.code === 'internal') throw error;
+      return `/login?error=${encodeURIComponent([error.message, error.next].filter(Boolean).join('. ').toWellFormed())}`;
+    });
+    await reply.redirect(place, 303);
+  };
+  app.get(loginPaths.oidc, redirecting('begin'));
+  app.get(loginPaths.oidcCallback, redirecting('finish'));
+  app.post(loginPaths.device, open, async (request, reply) => void (await reply.send(await oidc.beginDevice(request))));
+  app.post(loginPaths.deviceSession, open, async (request, reply) => void (await reply.send(await oidc.pollDevice(request))));
+}
+
+class OidcLogins {
+  readonly #options: LoginOptions;
+  readonly #cookie: Cookie;
+  #known: { of: string; untilMs: number; provider: Promise<Provider> } | undefined;
+
+  constructor(options: LoginOptions) {
+    this.#options = options;
+    this.#cookie = new Cookie(options.clusterId, 'oidc');
+  }
+
+  /** Only this browser has the verifier and the state, so no other one can finish the login, or be made to. */
+  async begin(request: FastifyRequest, reply: FastifyReply): Promise<string> {
+    this.#options.callers.countAttempt(request);
+    const { config, library, scope } = await this.#provider();
+    const [verifier, state, nonce] = [library.randomPKCECodeVerifier(), library.randomState(), library.randomNonce()];
+    const challenge = { code_challenge: await library.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
+    const parameters = { redirect_uri: originOf(request) + loginPaths.oidcCallback, scope, state, nonce, ...challenge };
+    this.#cookie.set(reply, [verifier, state, nonce].join('.'), loginMs);
+    return this.#ask(request, async () => library.buildAuthorizationUrl(config, parameters).href);
+  }
+
+  async finish(request: FastifyRequest, reply: FastifyReply): Promise<string> {
+    const { callers } = this.#options;
+    callers.countAttempt(request);
+    const [pkceCodeVerifier, expectedState, expectedNonce] = this.#cookie.read(request)?.split('.') ?? [];
+    this.#cookie.clear(reply);
+    if (!pkceCodeVerifier || !expectedState || !expectedNonce)
+      throw callers.refusal(request, 'oidc', 'this login has expired, or began in another browser', 'Log in again');
+    const provider = await this.#provider();
+    const url = new URL(request.url, originOf(request));
+    const tokens = await this.#ask(request, () =>
+      provider.library.authorizationCodeGrant(provider.config, url, { pkceCodeVerifier, expectedState, expectedNonce }),
+    );
+    await startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
+    return '/';
+  }
+
+  async beginDevice(request: FastifyRequest): Promise<DeviceLogin> {
+    this.#options.callers.countAttempt(request);
+    const { config, library, scope } = await this.#provider();
+    if (config.serverMetadata().device_authorization_endpoint === undefined)
+      throw new PhotonError('unsupported', 'the OIDC provider has no device flow', { next: 'Switch it on there, or use an API token' });
+    const begun = await this.#ask(request, () => library.initiateDeviceAuthorization(config, { scope }));
+    const { device_code, expires_in, interval = 5, user_code, verification_uri, verification_uri_complete: url = verification_uri } = begun;
+    return { device_code, user_code, url, interval_s: interval, expires_in_s: expires_in };
+  }
+
+  async pollDevice(request: FastifyRequest): Promise<DeviceSession> {
+    this.#options.callers.countAttempt(request);
+    const parameters = { device_code: textIn(request, 'device_code') };
+    const provider = await this.#provider();
+    const { config, library } = provider;
+    const tokens = await this.#ask(request, () =>
+      library.genericGrantRequest(config, 'urn:ietf:params:oauth:grant-type:device_code', parameters).catch((thrown: unknown) => {
+        const code = thrown instanceof library.ResponseBodyError ? thrown.error : undefined;
+        if (code === 'authorization_pending' || code === 'slow_down') return code;
+        throw thrown;
+      }),
+    );
+    if (typeof tokens === 'string') return { waiting: tokens };
+    const holder = await this.#holder(request, provider, tokens);
+    const { record, secret } = await this.#options.credentials.create({ type: 'session', ...holder, name: 'oidc, for the CLI' });
+    return { token: secret, expires_at: record.expires_at };
+  }
+
+  /** Some providers put groups into the ID token, others only into the user info. */
+  async #holder(request: FastifyRequest, { config, library, settings }: Provider, tokens: Tokens): Promise<Holder> {
+    const { callers } = this.#options;
+    const signed = tokens.claims();
+    if (!signed) throw callers.refusal(request, 'oidc', 'the OIDC provider sent no ID token', 'Allow the scope openid there');
+    const isComplete = groupsClaimOf(settings) in signed && 'email' in signed;
+    const asks = !isComplete && config.serverMetadata().userinfo_endpoint !== undefined;
+    const info = asks ? await this.#ask(request, () => library.fetchUserInfo(config, tokens.access_token, signed.sub)) : {};
+    const admitted = admitClaims(settings, signed, info);
+    if ('refusal' in admitted) throw callers.refusal(request, admitted.reason, admitted.refusal, admitted.next, admitted.user);
+    return admitted;
+  }
+
+  /** Throws `api_unreachable`, and `api_denied` if the provider refuses, or its answer is invalid. */
+  async #ask<T>(request: FastifyRequest, call: () => Promise<T>): Promise<T> {
+    try {
+      return await call();
+    } catch (thrown) {
+      if (!String((thrown as { code?: unknown }).code).startsWith('OAUTH_')) throw unreachable(thrown);
+      const message = `the login at the OIDC provider failed: ${reasonOf(thrown)}`;
+      throw this.#options.callers.refusal(request, 'oidc', message, 'Log in again, or ask an operator to check: photoncloud-ctl get oidc');
+    }
+  }
+
+  async #provider(): Promise<Provider> {
+    const { clock, credentials, vault } = this.#options;
+    const settings = await credentials.oidc();
+    if (!settings)
+      throw new PhotonError('not_found', 'this cluster has no OIDC provider', { next: 'Log in with an API token, or with a link' });
+    const id = settings.client_secret_name === undefined ? undefined : { scope: scopeOf(undefined), name: settings.client_secret_name };
+    const version = id && (await vault.current(id));
+    if (id && version === undefined)
+      throw new PhotonError('not_found', 'the client secret for the OIDC provider does not exist', {
+        next: `An operator creates it: photoncloud-ctl secret create ${id.name}`,
+      });
+    const secret = id && version ? (await vault.value({ ...id, version })).toString().trim() : undefined;
+    const of = JSON.stringify([settings, version]);
+    if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
+    const provider = discover(settings, secret);
+    this.#known = { of, untilMs: clock.monotonic() + freshMs, provider };
+    provider.catch(() => (this.#known = undefined));
+    return provider;
+  }
+}
+
+async function discover(settings: OidcSettings, secret: string | undefined): Promise<Provider> {
+  const library = await import('openid-client');
+  const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings;
+  // The schema allows plaintext only within this machine.
+  const execute = issuer.startsWith('http:') ? [library.allowInsecureRequests] : [];
+  const authentication = secret === undefined ? library.None() : library.ClientSecretBasic(secret);
+  try {
+    const config = await library.discovery(new URL(issuer), client, undefined, authentication, { execute, timeout: timeoutS });
+    return { library, config, settings, scope: ['openid', ...scopes].join(' ') };
+  } catch (thrown) {
+    throw unreachable(thrown);
+  }
+}
+
+function unreachable(thrown: unknown): PhotonError {
+  return new PhotonError('api_unreachable', `could not reach the OIDC provider: ${reasonOf(thrown)}`, {
+    next: 'Try again, or ask an operator to check its issuer: photoncloud-ctl get oidc',
+  });
+}
+
+function reasonOf(thrown: unknown): string {
+  const { cause, error, message } = thrown as Error & { error?: string };
+  return (error ?? (cause instanceof Error ? cause.message : message)).slice(0, 200);
+}

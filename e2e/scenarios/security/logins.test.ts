@@ -1,0 +1,71 @@
+// The commands for logins, for people that are connected to a secured store.
+import assert from 'node:assert/strict';
+import { request } from 'node:https';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { loginPaths, operationPath } from '#api/people-protocol.ts';
+import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { eventually } from '#e2e/scenarios/support.ts';
+import type { CredentialSummary } from '#ops/credentials.ts';
+import { secureStore } from './securing.ts';
+
+let cluster: Cluster;
+
+async function must(args: string[], input?: string): Promise<string> {
+  const { code, stderr, stdout } = await cluster.ctl(args, input);
+  assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`);
+  return stdout.trim();
+}
+
+const credentials = (...flags: string[]) => must(['store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
+
+function post(url: URL, body: object, headers = {}): Promise<{ status: number | undefined; cookie: string | undefined }> {
+  const options = { method: 'POST', headers: { 'content-type': 'application/json', ...headers }, rejectUnauthorized: false, agent: false };
+  return new Promise((resolve, reject) => {
+    request(url, options, (answer) =>
+      resolve({ status: answer.resume().statusCode, cookie: answer.headers['set-cookie']?.[0]?.split(';')[0] }),
+    )
+      .on('error', reject)
+      .end(JSON.stringify(body));
+  });
+}
+
+/** Opens the link of `dashboard`. Returns a function that gives the status of a request, by default with that session. */
+async function browse(flags: string[]): Promise<(headers?: object) => Promise<number | undefined>> {
+  const link = new URL(await must([...flags, 'dashboard']));
+  const { cookie } = await post(new URL(loginPaths.link, link), { token: link.hash.slice(1) });
+  return async (headers = { cookie }) => (await post(new URL(operationPath('listSessions'), link), {}, headers)).status;
+}
+
+before(async () => {
+  cluster = await startCluster({ name: 'logins', environment: 'prod', nodes: 0, caddy: false });
+  await secureStore(cluster);
+  await eventually(cluster, 'a controller', () => must(['secret', 'public-key']));
+});
+after(() => cluster.stop());
+
+test("a viewer's link has the viewer's role, and its session ends with the certificate", async () => {
+  await credentials('--name', 'vera', '--role', 'viewer', '--out', join(cluster.dir, 'vera'));
+  const flags = ['--config', join(cluster.dir, 'vera', 'config.toml')];
+  const status = await browse(flags);
+  const sessions = await cluster.ctlJson<CredentialSummary[]>([...flags, 'session', 'list']);
+  assert.deepEqual([await status(), sessions.map(({ roles }) => roles)], [200, [[{ role: 'viewer' }]]]);
+  assert.match((await cluster.ctl([...flags, 'get', 'credential'])).stderr, /denied|may not/);
+  assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role admin/);
+  await credentials('--name', 'vera', '--revoke');
+  assert.equal(await status(), 401);
+});
+
+test('the first operator creates and revokes a token, applies the OIDC settings, and loses its session with its role', async () => {
+  const status = await browse([]);
+  const authorization = `Bearer ${await must(['token', 'create', '--role', 'deployer', '--ttl', '1h', '--name', 'ci'])}`;
+  const [, id = ''] = /^(\w+) .* deployer +ci /m.exec(await must(['token', 'list'])) ?? [];
+  assert.deepEqual([await status(), await status({ authorization })], [200, 200]);
+  await must(['token', 'revoke', id]);
+  assert.equal(await status({ authorization }), 401);
+  const settings = { kind: 'OidcSettings', issuer: 'https://login.example', client_id: 'cloud', roles: [{ group: 'ops', role: 'viewer' }] };
+  await must(['apply', '-f', '-'], JSON.stringify(settings));
+  assert.match(await must(['get', 'oidc']), /login\.example +cloud +ops/);
+  await credentials('--role', 'viewer', '--out', join(cluster.dir, 'lowered'));
+  assert.equal(await status(), 401);
+});

@@ -1,0 +1,104 @@
+// Decides about API tokens, sessions, login links and passkeys. Pure.
+// Guarantees: a credential neither outlives nor exceeds those that it came from. Their number is bounded.
+import { sha256Hex } from '#model/digest.ts';
+import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/generated.ts';
+import { parseTimestamp } from '#model/time.ts';
+import { isRefused } from '#plan/security/revocation.ts';
+import { isAccepted } from './api-access.ts';
+import { hasRole, type RoleBinding } from './person.ts';
+
+export type CredentialType = Credential['type'];
+
+/** A person that has logged in: what a credential that the person creates inherits. `sources` ends with the credential in use. */
+export type Holder = Pick<Credential, 'user' | 'roles' | 'sources' | 'groups' | 'root_expires_at'>;
+
+const hourMs = 3_600_000;
+
+/** `lifetimeMs`: the longest. `most`: in the cluster. */
+export const credentialRules = {
+  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 1 },
+  session: { lifetimeMs: 12 * hourMs, most: 2000, mostOfPerson: 32 },
+  link: { lifetimeMs: hourMs / 4, most: 1000, mostOfPerson: 32 },
+  passkey: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 16 },
+} as const satisfies Record<CredentialType, object>;
+
+/** The prefix lets scanners find a leaked secret. */
+export function formatSecret({ id, type }: Pick<Credential, 'type' | 'id'>, random: string): string {
+  return `photoncloud_${type}_${id}_${random}`;
+}
+
+/** Undefined if the text is not from `formatSecret`. */
+export function parseSecret(text: string): Pick<Credential, 'type' | 'id'> | undefined {
+  const [, type, id] = /^photoncloud_(token|session|link)_([0-9a-f]{16})_[0-9a-f]{64}$/.exec(text) ?? [];
+  return id === undefined ? undefined : { type: type as CredentialType, id };
+}
+
+/** Whether `own` allows everything that `asked` does. */
+export function includesRoles(own: readonly RoleBinding[], asked: readonly RoleBinding[]): boolean {
+  return asked.every(({ role, stack }) => hasRole({ name: '', roles: own }, role, stack));
+}
+
+/** For people: `deployer of shop, viewer`. */
+export function describeRoles(roles: readonly RoleBinding[]): string {
+  return roles.map(({ role, stack }) => (stack === undefined ? role : `${role} of ${stack}`)).join(', ');
+}
+
+export function rolesOfGroups({ roles }: OidcSettings, groups: readonly string[]): RoleBinding[] {
+  return roles.filter(({ group }) => groups.includes(group)).map(({ role, stack }) => ({ role, ...(stack !== undefined && { stack }) }));
+}
+
+/** The source of sessions from a provider. The same group at another provider has other members. */
+export function oidcSource({ client_id: client, groups_claim: claim = 'groups', issuer }: OidcSettings): string {
+  return `oidc/${sha256Hex(JSON.stringify([issuer, client, claim])).slice(0, 16)}`;
+}
+
+export function holderOfCertificate(client: ClientCertificate, type: 'certificate' | 'unlisted' = 'certificate'): Holder {
+  const { expires_at: end, fingerprint_sha256: fingerprint, role, user } = client;
+  return { user, roles: [{ role }], sources: [`${type}/${fingerprint}`], root_expires_at: end };
+}
+
+/** A link is spent by its use, so its session does not depend on it. */
+export function holderOf({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
+  const end = type === 'token' ? expires_at : root_expires_at;
+  const own = type === 'link' ? [] : [`${type}/${id}`];
+  return { user, roles, sources: [...sources, ...own], ...(groups && { groups }), ...(end !== undefined && { root_expires_at: end }) };
+}
+
+/** What a passkey inherits: it outlives the session that adds it. Undefined after OIDC: only the provider knows that a person has left. */
+export function holderForPasskey(holder: Holder): Holder | undefined {
+  if (holder.sources.some((source) => source.startsWith('oidc/'))) return undefined;
+  return { ...holder, sources: holder.sources.filter((source) => !/^(session|passkey)\//.test(source)) };
+}
+
+export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs: number): boolean {
+  return (parseTimestamp(expires_at) ?? 0) <= nowMs;
+}
+
+/** The records about one source; absent if the store has no valid one. */
+export interface SourceRecords {
+  credential?: Credential | undefined;
+  certificate?: ClientCertificate | undefined;
+  revocation?: RevokedCertificate | 'invalid' | undefined;
+  oidc?: OidcSettings | undefined;
+}
+
+/** Whether a source of the credential still exists, with all its roles. */
+export function isBackedBy({ groups = [], roles }: Credential, source: string, records: SourceRecords, nowMs: number): boolean {
+  const { certificate, credential, oidc, revocation } = records;
+  if (revocation === 'invalid') return false;
+  if (source.startsWith('unlisted/')) return !revocation || !isRefused(revocation, nowMs);
+  if (certificate) return isAccepted(certificate, revocation, nowMs) && includesRoles([{ role: certificate.role }], roles);
+  if (oidc) return oidcSource(oidc) === source && includesRoles(rolesOfGroups(oidc, groups), roles);
+  return credential !== undefined && !isExpired(credential, nowMs);
+}
+
+/** The credentials of the same type to delete with a new one; a text if there is no room. A session displaces its person's oldest. */
+export function makeRoom(existing: readonly Credential[], { type, user }: Credential, nowMs: number): Credential[] | string {
+  const { most, mostOfPerson } = credentialRules[type];
+  const valid = existing.filter((one) => !isExpired(one, nowMs));
+  const own = valid.filter((one) => one.user === user).sort((a, b) => b.created_at.localeCompare(a.created_at));
+  const displaced = own.slice(mostOfPerson - 1);
+  if (displaced.length > 0 && type !== 'session') return `you have ${mostOfPerson} ${type}s already`;
+  if (valid.length - displaced.length >= most) return `the cluster has ${most} ${type}s already`;
+  return [...displaced, ...existing.filter((one) => isExpired(one, nowMs))].slice(0, 64);
+}

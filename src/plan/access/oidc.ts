@@ -1,0 +1,45 @@
+// Turns the claims of an OpenID Connect provider into a person with roles. Pure.
+// Guarantees: a person without a listed group gets nothing. The name equals that of no certificate or token.
+import type { OidcSettings } from '#model/generated.ts';
+import { type Holder, oidcSource, rolesOfGroups } from './credentials.ts';
+
+type Claims = Readonly<Record<string, unknown>>;
+
+export interface RefusedClaims {
+  user: string;
+  /** For the audit. */
+  reason: 'missing_claim' | 'no_role';
+  refusal: string;
+  next: string;
+}
+
+export function groupsClaimOf({ groups_claim: claim = 'groups' }: OidcSettings): string {
+  return claim;
+}
+
+/** `signed`: the ID token. `info`: the user info. */
+export function admitClaims(settings: OidcSettings, signed: Claims & { sub: string }, info: Claims): Holder | RefusedClaims {
+  // At some providers people choose their own address.
+  const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.['email'];
+  const user = `oidc/${(email as string | undefined) ?? signed.sub}`;
+  const claim = groupsClaimOf(settings);
+  const stated = signed[claim] ?? info[claim];
+  if (stated === undefined) {
+    const known = Object.keys({ ...signed, ...info })
+      .sort()
+      .join(', ')
+      .slice(0, 400);
+    const refusal = `the claim "${claim}" is missing in the ID token and in the user info, which have: ${known}`;
+    return {
+      user,
+      reason: 'missing_claim',
+      refusal,
+      next: 'An operator adds it at the provider, or changes scopes or groups_claim in OidcSettings',
+    };
+  }
+  const all = [stated].flat().filter((one) => typeof one === 'string');
+  const groups = [...new Set(all)].filter((one) => settings.roles.some(({ group }) => group === one));
+  if (groups.length > 0) return { user, roles: rolesOfGroups(settings, groups), groups, sources: [oidcSource(settings)] };
+  const refusal = `no group in the claim "${claim}" has a role in this cluster: ${all.join(', ').slice(0, 400) || 'it is empty'}`;
+  return { user, reason: 'no_role', refusal, next: 'An operator adds one of your groups to roles in OidcSettings' };
+}

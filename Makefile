@@ -44,6 +44,7 @@ package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64 in dis
 
 check: $(validators) ## Check types, lint and import rules, format, dead code, generated files and words
 	tsc --checkers 2
+	tsc --checkers 1 -p src/dashboard
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .
 	knip

@@ -5,6 +5,7 @@ import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'no
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
+import { bundleDashboard } from '#controller/dashboard/bundle.ts';
 
 const root = import.meta.dirname;
 
@@ -51,9 +52,11 @@ export async function buildPrograms(
   plugins: readonly Plugin[] = [],
 ): Promise<void> {
   await mkdir(outDir, { recursive: true });
-  const metafiles = await Promise.all(names.map((name) => buildProgram(name, outDir, plugins)));
+  const dashboard: Metafile[] = [];
+  const all = [...plugins, embeddedDashboard((metafile) => dashboard.push(metafile))];
+  const metafiles = await Promise.all(names.map((name) => buildProgram(name, outDir, all)));
   if (names.includes('photoncloud-chainfire')) await replaceFile(join(outDir, nativeName), await readFile(nativeLmdb()), 0o755);
-  await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses(metafiles), 0o644);
+  await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses([...metafiles, ...dashboard]), 0o644);
 }
 
 async function buildProgram(name: ProgramName, outDir: string, plugins: readonly Plugin[]): Promise<Metafile> {
@@ -89,6 +92,20 @@ async function replaceFile(path: string, content: string | Buffer, mode: number)
   await writeFile(temporary, content);
   await chmod(temporary, mode);
   await rename(temporary, path);
+}
+
+/** The files are inside a function, so that a controller compiles them only when a browser asks. */
+function embeddedDashboard(onBuilt: (metafile: Metafile) => void): Plugin {
+  return {
+    name: 'embedded-dashboard',
+    setup(build) {
+      build.onLoad({ filter: /\/controller\/dashboard\/bundle\.ts$/ }, async () => {
+        const { files, metafile } = await bundleDashboard();
+        onBuilt(metafile);
+        return { contents: `export async function dashboardFiles(){return ${JSON.stringify(files)}}` };
+      });
+    },
+  };
 }
 
 // ---------------------------------------------------------------- changes to packages

@@ -11,9 +11,13 @@ const pattern = new RegExp(`\\b(${[...advice.keys()].sort((a, b) => b.length - a
 
 const inNames = new Set(/^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '));
 
-const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', '*.md', '*.ts', '*.sh', 'schemas/*.json', 'Makefile'], {
-  encoding: 'utf8',
-});
+const files = execFileSync(
+  'git',
+  ['ls-files', '-co', '--exclude-standard', '*.md', '*.ts', '*.tsx', '*.sh', 'schemas/*.json', 'Makefile'],
+  {
+    encoding: 'utf8',
+  },
+);
 let found = 0;
 for (const file of files.split('\n')) {
   if (file === '' || file === list) continue;
@@ -44,6 +48,7 @@ function withoutCodeBlocks(text: string): string {
 /** The part of a line that people read. In code these are comments, and strings of several words; in schemas, descriptions. */
 function proseOf(file: string, line: string): string {
   if (file.endsWith('.json')) return /^\s*"description": (.*)$/.exec(line)?.[1] ?? '';
+  // In a .tsx file, text also lies between tags.
   if (!file.endsWith('.ts')) return line;
   const comment = /(?:^|\s)(?:\/\/|\/\*\*|\*)\s(.*)$/.exec(line)?.[1] ?? '';
   const texts = [...line.matchAll(/'(?:[^'\\]|\\.)*'|`(?:[^`\\]|\\.)*`?|"(?:[^"\\]|\\.)*"/g)].map(([text]) => text);

@@ -42,7 +42,7 @@ export { clusterStatus, listProblems } from './status.ts';
 export { explainSubject } from './why.ts';
 
 // Rollouts
-export { pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
+export { compareRevisions, pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
 export { scaleServices } from './scale.ts';
 export { waitGone, waitServices } from './wait/services.ts';
 
@@ -55,7 +55,7 @@ export { restartStack, rollbackStack, selectServices, stackVariables, startStack
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, waitDeployed } from './stacks/deploy.ts';
-export { listStacks, stackStatus } from './stacks/list.ts';
+export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Nodes and certificates
 export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
@@ -83,6 +83,7 @@ export { canI, whoAmI } from './auth.ts';
 
 // Policies and audit
 export { listAudit, verifyAudit } from './audit/read.ts';
+export { listCalls } from './policies/calls.ts';
 export { explainPolicy } from './policies/explain.ts';
 export { suggestMissingPolicies } from './policies/suggestions.ts';
 

@@ -232,6 +232,25 @@ export async function rolloutHistory(
   return (await revisionsOf(context, name)).map(({ record }) => ({ ...record, current: record.revision === current }));
 }
 
+/** A revision with its differences instead of its spec. */
+export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
+  current: boolean;
+  /** What it has changed; absent in the oldest one. */
+  from_previous?: Difference[];
+  /** What `undoRollout` to it would change in the service. */
+  to_return: Difference[];
+}
+
+/** As `rolloutHistory`, with differences. */
+export async function compareRevisions(context: OpContext, input: OfService): Promise<ComparedRevision[]> {
+  const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
+  return history.map((one, at) => {
+    const [{ spec, ...revision }, previous] = [one, history[at + 1]];
+    const back = differences(withPause(record, false), withRevision(record, one));
+    return { ...revision, ...(previous && { from_previous: differences(previous.spec, spec) }), to_return: back };
+  });
+}
+
 /** The fields of the status are absent until a controller has written one. */
 export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | 'ready' | 'updated' | 'blocked' | 'rollout'>> {
   service: string;

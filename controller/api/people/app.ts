@@ -3,6 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import cookies from '@fastify/cookie';
 import Fastify, { type FastifyReply, type FastifyRequest } from 'fastify';
+import { addDashboardRoute } from '#controller/dashboard/route.ts';
 import { mediaTypes } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
@@ -67,6 +68,7 @@ export async function createPeopleApi(
   addLoginRoutes(app, options);
   addOidcRoutes(app, options);
   addPasskeyRoutes(app, options);
+  addDashboardRoute(app);
   await app.ready();
   const close = (): void => {
     options.callers.close();

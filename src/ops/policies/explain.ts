@@ -11,7 +11,7 @@ import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } fro
 import { anyService } from '#plan/security/policy-order.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseWholeIds } from '#ops/records/kinds.ts';
-import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
+import { entryOf, type Found, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { readMeta } from './meta.ts';
 
 type Resolved = ReturnType<typeof resolvePolicy>;
@@ -50,12 +50,20 @@ export async function explainPolicy(
   context: OpContext,
   input: { source: string; target: string },
 ): Promise<AccessExplanation | CallExplanation> {
+  return explainCall(context, input, await listKind(context, 'policy'));
+}
+
+/** As `explainPolicy`, with policies that are read already. */
+export async function explainCall(
+  context: OpContext,
+  input: { source: string; target: string },
+  policies: readonly Found[],
+): Promise<AccessExplanation | CallExplanation> {
   const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
-  const [meta, found, derived, policies] = await Promise.all([
+  const [meta, found, derived] = await Promise.all([
     readMeta(context),
     readOne(context, 'service', [target]),
     readOne(context, 'call-target', [target]),
-    listKind(context, 'policy'),
   ]);
   const warnings = found ? [] : [await unknownService(context, target)];
   const isService = ![anyService, peopleCaller, reservedService].includes(source);

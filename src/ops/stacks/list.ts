@@ -1,5 +1,7 @@
 // Shows the state of stacks.
+import type { Service } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
+import { entryOf, listKind } from '#ops/records/read.ts';
 import type { MessageEvent } from './events.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { isDone, readStates, type ServiceState } from './state.ts';
@@ -31,4 +33,24 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
 /** The services of a stack, and what they wait for. Throws `not_found`. */
 export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
   return await readStates(context, (yield* findStack(context, stack)).services);
+}
+
+/** A service or job, of a stack or not. */
+export interface ServiceSummary extends ServiceState {
+  stack?: string;
+  is_job?: true;
+}
+
+/** The state of all valid services and jobs, or of those with this stack or name. */
+export async function listServices(context: OpContext, only: { stack?: string; service?: string }): Promise<ServiceSummary[]> {
+  const records = new Map<string, Service>();
+  const found = (await listKind(context, 'service')).filter((one) => {
+    const record = entryOf(one)?.record as Service | undefined;
+    if (record) records.set(record.name, record);
+    return record && (only.stack ?? record.stack) === record.stack && (only.service ?? record.name) === record.name;
+  });
+  return (await readStates(context, found)).map((state) => {
+    const { kind, stack } = records.get(state.service) ?? {};
+    return { ...state, ...(stack !== undefined && { stack }), ...(kind === 'job' && { is_job: true as const }) };
+  });
 }

@@ -35,16 +35,16 @@ export function isDone({ state }: ServiceState): boolean {
 /** The states of the valid services, in the same order, without the jobs of `run`. */
 export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
   const [statuses, instances, runs, nodes] = await Promise.all([
-    listKind(context, 'service-status'),
-    listKind(context, 'instance'),
-    listKind(context, 'job-run'),
+    byService(context, 'service-status'),
+    byService(context, 'instance'),
+    byService(context, 'job-run'),
     livingNodes(context),
   ]);
   return services.flatMap((found) => {
     const entry = entryOf(found) as Entry<Service> | undefined;
     if (!entry || isOneOff(entry.record)) return [];
-    const own = (all: readonly Found[]): Found[] => all.filter((one) => idsOfFound(one)[0] === entry.record.name);
-    const valid = <R>(all: readonly Found[]): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
+    const own = (all: ByService): Found[] => all.get(entry.record.name) ?? [];
+    const valid = <R>(all: ByService): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
     if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));
     const [status] = valid<ServiceStatus>(statuses);
     const state = stateOfService(entry, status, {
@@ -60,6 +60,12 @@ export async function readStates(context: OpContext, services: readonly Found[])
       ...(obstacle && { state: 'waiting' as const, reason: `${obstacle.reason}: ${obstacle.message}` }),
     };
   });
+}
+
+type ByService = Map<string | undefined, Found[]>;
+
+async function byService(context: OpContext, kind: 'service-status' | 'instance' | 'job-run'): Promise<ByService> {
+  return Map.groupBy(await listKind(context, kind), (one) => idsOfFound(one)[0]);
 }
 
 async function livingNodes(context: OpContext): Promise<Node[]> {

@@ -64,6 +64,7 @@ export const operationRules = {
   restartService: { role: 'deployer', forStacks: true, changes: true },
   resumeRollout: { role: 'deployer', forStacks: true, changes: true },
   rolloutHistory: { role: 'viewer', forStacks: true },
+  compareRevisions: { role: 'viewer', forStacks: true },
   rolloutStatus: { role: 'viewer', forStacks: true },
   undoRollout: { role: 'deployer', forStacks: true, changes: true },
   scaleServices: { role: 'deployer', forStacks: true, changes: true },
@@ -93,6 +94,8 @@ export const operationRules = {
   diffStack: { role: 'viewer', forStacks: true },
   waitDeployed: { role: 'viewer', forStacks: true },
   listStacks: { role: 'viewer', forStacks: true },
+  listCalls: { role: 'viewer', forStacks: true },
+  listServices: { role: 'viewer', forStacks: true },
   stackStatus: { role: 'viewer', forStacks: true },
 
   // Certificates

@@ -16,6 +16,14 @@ export const tour: Tour = async (ops, context) => {
     const recorded = { service, revision, number: at + 1, created_at: '2026-12-01T00:00:00Z', spec: specOf(image) };
     await putAs(context, keyOf('demo', 'revision', service, revision), recorded);
   }
+  const image = (before: string, after: string) => [{ path: '$.run.image', before, after }];
+  assert.deepEqual(
+    (await ops.compareRevisions(context, { service })).map((one) => [one.number, one.from_previous, one.to_return]),
+    [
+      [2, image('app:1', 'app:2'), []],
+      [1, undefined, image('app:2', 'app:1')],
+    ],
+  );
   assert.equal((await ops.pauseRollout(context, { service })).changed, true);
   assert.equal((await ops.resumeRollout(context, { service })).changed, true);
   assert.equal((await ops.undoRollout(context, { service })).target.number, 1);

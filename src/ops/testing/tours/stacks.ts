@@ -39,6 +39,11 @@ export const tour: Tour = async (ops, cluster) => {
   const waited = await settle(context, collect(ops.waitDeployed(context, { deployed, timeoutMs: 1000 })));
   assert.deepEqual([waited.result.outcome, waited.result.pending], ['timed_out', { about: 'shop-db' }]);
   assert.deepEqual(await ops.listStacks(context), [{ stack, ready: 0, services: 1, state: 'waiting' }]);
+  assert.deepEqual(
+    (await ops.listServices(context, { stack })).map((one) => [one.service, one.stack, one.state]),
+    [['shop-db', stack, 'waiting']],
+  );
+  assert.deepEqual([await ops.listServices(context, { stack: 'other' }), await ops.listServices(context, { service: 'shop' })], [[], []]);
   assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
   assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [{ service: 'shop-db', variables: {} }]);
   assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');

@@ -1,0 +1,57 @@
+// Debian's Chromium, for tests of the dashboard. e2e/setup.sh installs it for `make test-all`.
+// Guarantees: every page records its uncaught errors, its violations of the content security policy and its requests to other hosts.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import axe from 'axe-core';
+import { chromium, type Page } from 'playwright-core';
+import { startsRealPart } from './real-parts.ts';
+import { patienceMs } from './scratch.ts';
+
+export interface Browser {
+  /** A page with its own cookies. With a link of `createLoginLink`, it has logged in and shows the overview. */
+  open(link?: string): Promise<Page>;
+  /** What the pages have recorded; a test ends by asserting that there is nothing. */
+  faults: string[];
+  close(): Promise<void>;
+}
+
+export async function startBrowser(): Promise<Browser> {
+  startsRealPart('Chromium');
+  // Passkeys need a page without an error of its certificate, so the flag is used instead of Playwright's option.
+  const args = ['--ignore-certificate-errors', '--disable-gpu'];
+  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args, timeout: patienceMs });
+  const faults: string[] = [];
+  const open = async (link?: string): Promise<Page> => {
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
+    page.setDefaultTimeout(patienceMs);
+    page.on('pageerror', (error) => faults.push(error.stack ?? error.message));
+    page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
+    page.on('request', (request) => {
+      if (!request.isNavigationRequest() && !/^https?:\/\/(127\.|localhost[:/])/.test(request.url()))
+        faults.push(`a request to ${request.url()}`);
+    });
+    if (link === undefined) return page;
+    await page.goto(link);
+    await page.getByRole('heading', { name: 'Overview' }).waitFor();
+    return page;
+  };
+  return { open, faults, close: () => browser.close() };
+}
+
+/** Fails if axe finds a serious or critical fault in the page as it is now. */
+export async function checkAccessible(page: Page): Promise<void> {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ preload: false, resultTypes: ['violations'] })`);
+  const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+  assert.deepEqual(
+    serious.flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}: ${failureSummary}`)),
+    [],
+  );
+}
+
+/** With `UPDATE=1`, writes docs/images/NAME.png. */
+export async function updateScreenshot(page: Page, name: string): Promise<void> {
+  if (process.env['UPDATE'] !== '1') return;
+  await page.locator('.loading').first().waitFor({ state: 'detached' });
+  await page.screenshot({ path: join(import.meta.dirname, '../../docs/images', `${name}.png`) });
+}

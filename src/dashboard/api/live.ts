@@ -1,0 +1,75 @@
+// Follows the one stream of changes, and repeats the queries that they concern.
+// Guarantees: a query runs once at a time however many changes arrive, and once more after the last. After a gap, all are repeated.
+import type { Query } from '@tanstack/react-query';
+import { useEffect, useState } from 'react';
+import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
+import { readLines, send, statusOf } from './client.ts';
+import { queries, type Watched } from './queries.ts';
+
+const gatherMs = 200;
+const retryMs = 1000;
+/** The controller writes more often than this, also without changes. */
+const silenceMs = 40_000;
+
+const outdated = new Set<Query>();
+let timer: ReturnType<typeof setTimeout> | undefined;
+
+function refresh(): void {
+  // An answer that is on its way may be older than the change.
+  const idle = new Set([...outdated].filter(({ state }) => state.fetchStatus === 'idle'));
+  for (const query of idle) outdated.delete(query);
+  void queries.invalidateQueries({ predicate: (query) => idle.has(query), refetchType: document.hidden ? 'none' : 'active' });
+  timer = outdated.size > 0 ? setTimeout(refresh, gatherMs) : undefined;
+}
+
+/** Without notices, everything may have changed. */
+export function noteChanges(notices?: readonly ChangeNotice[]): void {
+  const paths = notices?.map(({ id, kind }) => `${kind}/${id}/`);
+  for (const query of queries.getQueryCache().getAll()) {
+    const watch = query.meta?.['watch'] as readonly Watched[] | undefined;
+    if (!paths || !watch || watch.some((one) => paths.some((path) => path.startsWith(`${one}/`)))) outdated.add(query);
+  }
+  timer ??= setTimeout(refresh, gatherMs);
+}
+
+async function readChanges(stop: AbortSignal, onOpen: () => void): Promise<void> {
+  const silence = new AbortController();
+  const watchdog = () => setTimeout(() => silence.abort(), silenceMs);
+  let alarm = watchdog();
+  try {
+    const response = await send(changesPath, { signal: AbortSignal.any([stop, silence.signal]) });
+    onOpen();
+    noteChanges();
+    let event = '';
+    await readLines(response, (line) => {
+      clearTimeout(alarm);
+      alarm = watchdog();
+      const [, field, value = ''] = /^(event|data): ?(.*)/s.exec(line) ?? [];
+      if (field === 'event') event = value;
+      if (field === 'data') noteChanges(event === 'changes' ? (JSON.parse(value) as ChangeNotice[]) : undefined);
+    });
+  } finally {
+    clearTimeout(alarm);
+  }
+}
+
+export type Connection = 'connecting' | 'live' | 'disconnected';
+
+/** Keeps the stream open while the component is shown. */
+export function useLiveUpdates(): Connection {
+  const [connection, setConnection] = useState<Connection>('connecting');
+  useEffect(() => {
+    const stop = new AbortController();
+    void (async () => {
+      while (!stop.signal.aborted) {
+        await readChanges(stop.signal, () => setConnection('live')).catch((error: unknown) => {
+          if (statusOf(error) === 401) void queries.invalidateQueries({ queryKey: ['whoAmI'] });
+        });
+        setConnection('disconnected');
+        await new Promise((resolve) => setTimeout(resolve, retryMs));
+      }
+    })();
+    return () => stop.abort();
+  }, []);
+  return connection;
+}

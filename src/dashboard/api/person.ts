@@ -1,0 +1,32 @@
+// The person who has logged in, and what their roles allow. The controller decides; the dashboard only asks.
+import { useQuery } from '@tanstack/react-query';
+import { loginPaths } from '#api/people-protocol.ts';
+import { call, post, statusOf } from './client.ts';
+import type { OperationName } from './types.ts';
+
+/** Fails with the status 401 without a session. */
+export function usePerson() {
+  return useQuery({ queryKey: ['whoAmI'], queryFn: () => call('whoAmI', {}), meta: { watch: [] }, refetchInterval: false });
+}
+
+/** False until the answer has arrived. Without `stack`: for the cluster, or for any stack of the person. */
+export function useMay(operation: OperationName, stack?: string): boolean {
+  const input = { operation, ...(stack !== undefined && { stack }) };
+  // The roles of a session do not change.
+  const { data } = useQuery({
+    queryKey: ['canI', input],
+    queryFn: () => call('canI', input),
+    staleTime: 'static',
+    refetchInterval: false,
+    retry: (_count, error) => statusOf(error) === 0,
+  });
+  return data?.allowed === true;
+}
+
+/** Loads the page again, so that nothing of the session stays in its memory. */
+export async function logOut(): Promise<void> {
+  await post(loginPaths.logout).catch((error: unknown) => {
+    if (statusOf(error) !== 401) throw error;
+  });
+  location.assign('/login');
+}

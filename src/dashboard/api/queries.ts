@@ -1,0 +1,48 @@
+// Reads through operations. Each query names the records that it depends on, and live.ts repeats it when one of them changes.
+import { QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { call, statusOf } from './client.ts';
+import type { InputOf, Kind, OperationName, RecordOf, ResultOf } from './types.ts';
+
+/** A kind, or a kind with the first parts of an id: `instance/web`. */
+export type Watched = Kind | `${Kind}/${string}`;
+
+export const queries: QueryClient = new QueryClient({
+  queryCache: new QueryCache({
+    onError(error, { queryKey: [name] }) {
+      if (statusOf(error) === 401 && name !== 'whoAmI') void queries.invalidateQueries({ queryKey: ['whoAmI'] }, { cancelRefetch: false });
+    },
+  }),
+  // The browser may count as offline while it reaches the cluster. The interval is for answers that depend on the time.
+  defaultOptions: { queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 } },
+});
+
+interface Reading {
+  /** Default: every record. */
+  watch?: readonly Watched[];
+  enabled?: boolean;
+  /** For answers that change without a record, such as usage. */
+  everyMs?: number;
+}
+
+function optionsOf<N extends OperationName>(name: N, input: InputOf<N>, { enabled = true, everyMs, watch }: Reading) {
+  return {
+    queryKey: [name, input],
+    queryFn: ({ signal }: { signal: AbortSignal }) => call(name, input, { signal }),
+    meta: { watch },
+    enabled,
+    ...(everyMs !== undefined && { refetchInterval: everyMs }),
+  };
+}
+
+/** The result of an operation that changes nothing, kept up to date. */
+export function useOperation<N extends OperationName>(name: N, input: InputOf<N>, reading: Reading = {}): UseQueryResult<ResultOf<N>> {
+  return useQuery(optionsOf(name, input, reading));
+}
+
+const validRecords = (listed: ResultOf<'listRecords'>): unknown => listed.flatMap(({ record, valid }) => (valid ? [record] : []));
+
+/** The valid records of a kind, or those whose id starts with these parts. Invalid ones are among the problems. */
+export function useRecords<K extends Kind>(kind: K, id?: string): UseQueryResult<RecordOf<K>[]> {
+  const [input, watched]: [InputOf<'listRecords'>, Watched] = id === undefined ? [{ kind }, kind] : [{ kind, ids: [id] }, `${kind}/${id}`];
+  return useQuery({ ...optionsOf('listRecords', input, { watch: [watched] }), select: validRecords }) as UseQueryResult<RecordOf<K>[]>;
+}

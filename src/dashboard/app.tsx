@@ -1,0 +1,115 @@
+// The frame around every page: the login, the navigation, and the state of the connection.
+import { Component, type ReactNode, Suspense, useEffect, useRef } from 'react';
+import { Link, Route, Switch, useLocation } from 'wouter';
+import { statusOf } from './api/client.ts';
+import { useLiveUpdates } from './api/live.ts';
+import { logOut, useMay, usePerson } from './api/person.ts';
+import { Login } from './pages/login.tsx';
+import { type PageRoute, routes } from './routes.ts';
+import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
+import { Logo } from './ui/logo.tsx';
+import { Status, wordsOf } from './ui/text.tsx';
+
+export function App() {
+  const { data: person, error } = usePerson();
+  const [location] = useLocation();
+  if (location === '/login' || statusOf(error) === 401) return <Login />;
+  if (person) return <Frame name={person.name} roles={person.roles.map(({ role, stack }) => (stack ? `${role} of ${stack}` : role))} />;
+  return <main className="alone">{error ? <Failure error={error} /> : <Loading />}</main>;
+}
+
+function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
+  const connection = useLiveUpdates();
+  const [location] = useLocation();
+  const main = useRef<HTMLElement>(null);
+  const subject = location.split('/').slice(0, 3).join('/');
+  const shown = useRef(subject);
+  // As after loading a page: the keyboard and a screen reader continue at its start.
+  useEffect(() => {
+    if (shown.current === subject) return;
+    shown.current = subject;
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [subject]);
+  return (
+    <div className="frame">
+      <a className="skip" href="#content">
+        Skip to the content
+      </a>
+      <header className="side">
+        <Link href="/">
+          <Logo />
+        </Link>
+        <nav aria-label="Pages">{routes.map((route) => route.label && <PageLink key={route.path} {...route} />)}</nav>
+        <div className="connection" role="status">
+          <Status tone={({ connecting: 'idle', live: 'good', disconnected: 'warn' } as const)[connection]}>{wordsOf(connection)}</Status>
+        </div>
+        <div className="person">
+          <div className="grow">
+            <strong>{name}</strong>
+            <small className="muted">{roles.join(', ')}</small>
+          </div>
+          <button type="button" className="quiet" onClick={() => void logOut()}>
+            Log out
+          </button>
+        </div>
+      </header>
+      <main id="content" ref={main} tabIndex={-1}>
+        {connection === 'disconnected' && (
+          <div className="banner">
+            <Notice tone="warn" title="No connection to the controller">
+              <p>This page may be outdated. It reconnects by itself.</p>
+            </Notice>
+          </div>
+        )}
+        <Guard key={subject}>
+          <Suspense fallback={<Loading />}>
+            <Switch>
+              {routes.map(({ page: Content, path }) => (
+                <Route key={path} path={path}>
+                  <Content />
+                </Route>
+              ))}
+              <Page title="Not found">
+                <Empty title="There is no page at this address">
+                  <Link href="/">Go to the overview</Link>
+                </Empty>
+              </Page>
+            </Switch>
+          </Suspense>
+        </Guard>
+      </main>
+    </div>
+  );
+}
+
+function PageLink({ label, needs = 'whoAmI', path }: PageRoute) {
+  const [location] = useLocation();
+  const href = path.replace(/\/:.*/, '');
+  const isCurrent = href === '/' ? /^\/($|stacks\/|services\/)/.test(location) : `${location}/`.startsWith(`${href}/`);
+  return (
+    useMay(needs) && (
+      <Link href={href} aria-current={isCurrent ? 'page' : undefined}>
+        {label}
+      </Link>
+    )
+  );
+}
+
+/** A page can fail to load after an upgrade of the controller, whose files have other names. */
+class Guard extends Component<{ children: ReactNode }, { error?: Error }> {
+  override state: { error?: Error } = {};
+
+  static getDerivedStateFromError(error: Error) {
+    return { error };
+  }
+
+  override render() {
+    if (!this.state.error) return this.props.children;
+    return (
+      <Notice tone="bad" title={`Could not show this page: ${this.state.error.message}`}>
+        <a href={location.href.replace(/#.*/, '')}>Load it again</a>
+      </Notice>
+    );
+  }
+}

@@ -1,0 +1,99 @@
+// Draws the services of a stack and their calls, from left to right. Loaded on demand, because of dagre's size.
+import { Graph, layout } from '@dagrejs/dagre';
+import { useMemo } from 'react';
+import { Link } from 'wouter';
+import { type Call, securityOf } from './calls.ts';
+import { type ServiceSummary, stateOf } from './subjects.tsx';
+
+interface Point {
+  x: number;
+  y: number;
+}
+
+const box = { width: 160, height: 56 };
+const label = { width: 104, height: 20, labelpos: 'c' } as const;
+
+function arrange(names: readonly string[], pairs: readonly (readonly [string, string])[]) {
+  const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 20, ranksep: 88, marginx: 24, marginy: 24 });
+  for (const name of names) graph.setNode(name, { ...box });
+  for (const [source, target] of pairs) graph.setEdge(source, target, { ...label });
+  layout(graph);
+  const { width = 0, height = 0 } = graph.graph() as { width?: number; height?: number };
+  return {
+    size: { width, height },
+    nodes: names.map((name) => ({ name, ...(graph.node(name) as Point) })),
+    edges: pairs.map(([source, target]) => graph.edge(source, target) as Point & { points: Point[] }),
+  };
+}
+
+/** Leaves and enters boxes at their sides, and is level at each point. */
+function curveOf(edge: Point & { points: Point[] }, from: Point, to: Point): string {
+  const side = Math.sign(to.x - from.x);
+  const across = ({ x, y }: Point, width: number) => [-side, side].map((sign) => ({ x: x + (sign * width) / 2, y }));
+  const between = edge.points.slice(1, -1).flatMap((point) => (point.x === edge.x ? across(point, label.width) : point));
+  const all = [...across(from, box.width).slice(1), ...between, ...across(to, box.width).slice(0, 1)];
+  return all
+    .map(({ x, y }, at) => {
+      const last = all[at - 1];
+      return last ? `C${(last.x + x) / 2} ${last.y} ${(last.x + x) / 2} ${y} ${x} ${y}` : `M${x} ${y}`;
+    })
+    .join('');
+}
+
+export default function CallMap({
+  stack,
+  services,
+  calls,
+}: {
+  stack: string;
+  services: readonly ServiceSummary[];
+  calls: readonly Call[];
+}) {
+  const own = new Map(services.map((one) => [one.service, one]));
+  const pairs = calls.map(({ source, target }) => [source, target] as const);
+  const names = [...new Set([...own.keys(), ...pairs.flat()])];
+  // A change of state moves nothing.
+  const { edges, nodes, size } = useMemo(() => arrange(names, pairs), [JSON.stringify([names, pairs])]);
+  const places = new Map(nodes.map((node) => [node.name, node]));
+  return (
+    <div className="card map" role="group" aria-label="Map of calls" tabIndex={0}>
+      <div style={size}>
+        <svg {...size} aria-hidden="true">
+          {calls.map((call, at) => {
+            const [edge, from, to] = [edges[at], places.get(call.source), places.get(call.target)];
+            if (!edge || !from || !to) return null;
+            const side = Math.sign(to.x - from.x);
+            return (
+              <g key={`${call.source} ${call.target}`} className={securityOf(call).tone}>
+                <path d={curveOf(edge, from, to)} className="line" />
+                <path d={`M${to.x - (side * box.width) / 2} ${to.y}l${-7 * side} -4v8z`} className="arrow" />
+                <rect x={edge.x - label.width / 2} y={edge.y - label.height / 2} width={label.width} height={label.height} rx="10" />
+                <text x={edge.x} y={edge.y}>
+                  {securityOf(call).label}
+                </text>
+              </g>
+            );
+          })}
+        </svg>
+        {nodes.map(({ name, x, y }) => {
+          const service = own.get(name);
+          const state = service && stateOf(service);
+          return (
+            <Link
+              key={name}
+              href={`/services/${name}`}
+              className="card"
+              style={{ ...box, left: x - box.width / 2, top: y - box.height / 2 }}
+            >
+              <strong className="clipped">{service && name.startsWith(`${stack}-`) ? name.slice(stack.length + 1) : name}</strong>
+              <small className={`status ${state?.tone ?? 'idle'}`}>
+                {state?.label ?? 'Outside the stack'}
+                {service && !service.is_job && ` · ${service.ready}/${service.desired}`}
+              </small>
+            </Link>
+          );
+        })}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,129 @@
+// The first page: what is wrong, then what runs.
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Command, count, Status, wordsOf } from '#dashboard/ui/text.tsx';
+import { byUrgency, Events, Problems, serviceKinds, ServiceStatus, type ServiceSummary, ServiceTable, stateOf } from './subjects.tsx';
+
+export function Overview() {
+  const problems = useOperation('listProblems', {});
+  const services = useOperation('listServices', {}, { watch: serviceKinds });
+  const events = useOperation('listEvents', {}, { watch: ['event'] });
+  const [cluster] = useRecords('cluster').data ?? [];
+  const mayDeploy = useMay('deployStack');
+  const deploy = (
+    <Link href="/deploy" className="button primary">
+      Deploy a stack
+    </Link>
+  );
+  return (
+    <Page title="Overview" summary={cluster && `Cluster ${cluster.cluster_id} · ${cluster.environment}`} actions={mayDeploy && deploy}>
+      <Section title="Problems" note={problems.data?.length || undefined}>
+        <Loaded query={problems}>
+          {(found) =>
+            found.length > 0 ? (
+              <Problems problems={found} />
+            ) : (
+              <p className="card padded">
+                <Status tone="good">Nothing needs your attention</Status>
+              </p>
+            )
+          }
+        </Loaded>
+      </Section>
+      <Stacks services={services.data ?? []} />
+      <Section title="Services" note={services.data?.length || undefined}>
+        <Loaded query={services}>
+          {(found) =>
+            found.length > 0 ? (
+              <ServiceTable services={found} first={10} />
+            ) : (
+              <Empty title="No services yet">
+                <p>Deploy a compose file here, or from a terminal.</p>
+                <Command text="photoncloud-ctl stack deploy shop -f compose.yaml" />
+              </Empty>
+            )
+          }
+        </Loaded>
+      </Section>
+      <div className="columns">
+        <Nodes />
+        <Section title="Recent changes">
+          <div className="brief">
+            <Loaded query={events}>{(found) => <Events events={found.slice(-6)} />}</Loaded>
+          </div>
+        </Section>
+      </div>
+    </Page>
+  );
+}
+
+const mostMarks = 24;
+
+function Stacks({ services }: { services: readonly ServiceSummary[] }) {
+  const [limit, setLimit] = useState(12);
+  const stacks = [...Map.groupBy(byUrgency(services), ({ stack }) => stack)].filter(([stack]) => stack !== undefined);
+  if (stacks.length === 0) return null;
+  const more = (
+    <button type="button" className="quiet" onClick={() => setLimit(limit + 60)}>
+      Show more
+    </button>
+  );
+  return (
+    <Section title="Stacks" note={stacks.length} actions={stacks.length > limit && more}>
+      <div className="stacks">
+        {stacks.slice(0, limit).map(([stack, own]) => (
+          <Link key={stack} href={`/stacks/${stack}`} className="card padded column">
+            <span className="row">
+              <strong className="grow clipped">{stack}</strong>
+              {own[0] && <ServiceStatus service={own[0]} />}
+            </span>
+            <span className="marks">
+              {own.slice(0, mostMarks).map((one) => (
+                <i key={one.service} className={stateOf(one).tone} />
+              ))}
+            </span>
+            <small className="muted">
+              {own.filter((one) => stateOf(one).tone === 'good').length} of {count(own.length, 'service')} ready
+            </small>
+          </Link>
+        ))}
+      </div>
+    </Section>
+  );
+}
+
+function Nodes() {
+  const nodes = useRecords('node');
+  const tones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
+  return (
+    <Section title="Nodes" note={nodes.data?.length || undefined}>
+      <Loaded query={nodes}>
+        {(found) => (
+          <Table
+            label="nodes"
+            first={6}
+            rows={found.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'))}
+            keyOf={({ node_id: id }) => id}
+            columns={[
+              { title: 'Node', cell: ({ node_id: id }) => <Link href={`/nodes/${id}`}>{id}</Link> },
+              {
+                title: 'State',
+                cell: ({ intent, state = 'pending' }) =>
+                  state === 'active' && intent === 'cordoned' ? (
+                    <Status tone="idle">Cordoned</Status>
+                  ) : (
+                    <Status tone={tones[state]}>{wordsOf(state)}</Status>
+                  ),
+              },
+              { title: 'Address', kind: 'number', cell: ({ ip }) => <span className="muted">{ip}</span> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Section>
+  );
+}

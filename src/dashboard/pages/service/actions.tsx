@@ -1,0 +1,78 @@
+// What a person can do to a service.
+import { useState } from 'react';
+import { Action } from '#dashboard/ui/action.tsx';
+import type { Change, Difference } from '#dashboard/ui/changes.tsx';
+import { Field } from '#dashboard/ui/layout.tsx';
+import { ctl } from '#dashboard/ui/text.tsx';
+import type { OfService } from './service.ts';
+
+export function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
+  return [{ subject: `service/${name}`, action: differences.length > 0 ? 'update' : 'unchanged', differences, notes }];
+}
+
+export function ServiceActions({ service }: OfService) {
+  const { name, stack, restart = 0 } = service;
+  return (
+    <>
+      {service.mode !== 'global' && <Scale service={service} />}
+      <Action
+        label="Restart"
+        title={`Restart ${name}`}
+        operation="restartService"
+        input={{ service: name }}
+        stack={stack}
+        changes={updateOf(
+          name,
+          [{ path: 'restart', before: restart, after: restart + 1 }],
+          'a rollout replaces every instance with a new one',
+        )}
+        command={ctl('rollout', 'restart', name)}
+      />
+    </>
+  );
+}
+
+function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfService) {
+  const [text, setText] = useState('');
+  const after = Number(text);
+  const differences = [
+    ...(after === before ? [] : [{ path: 'replicas', before, after }]),
+    ...(stopped ? [{ path: 'stopped', before: true }] : []),
+  ];
+  const isValid = /^\d+$/.test(text);
+  return (
+    <Action
+      label="Scale"
+      title={`Scale ${name}`}
+      operation="scaleServices"
+      input={{ replicas: { [name]: after } }}
+      stack={stack}
+      changes={updateOf(name, isValid ? differences : [])}
+      command={ctl('scale', `${name}=${text}`)}
+      isIncomplete={!isValid || differences.length === 0}
+      onOpen={() => setText(String(before))}
+    >
+      <Field label="Instances">
+        <input type="number" min={0} required value={text} onChange={({ target }) => setText(target.value)} />
+      </Field>
+    </Action>
+  );
+}
+
+/** Pauses the rollout, or resumes it. */
+export function Pause({ service: { name, stack, update } }: OfService) {
+  const isPaused = update?.paused === true;
+  const label = isPaused ? 'Resume' : 'Pause';
+  return (
+    <Action
+      key={label}
+      label={label}
+      title={`${label} the rollout of ${name}`}
+      operation={isPaused ? 'resumeRollout' : 'pauseRollout'}
+      input={{ service: name }}
+      stack={stack}
+      changes={updateOf(name, [{ path: 'update.paused', before: isPaused, after: !isPaused }])}
+      command={ctl('rollout', label.toLowerCase(), name)}
+    />
+  );
+}

@@ -1,0 +1,59 @@
+// A service: why it is not as it should be, then its tabs.
+import type { ComponentType } from 'react';
+import { Link, useParams } from 'wouter';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { Events, ServiceStatus } from '#dashboard/pages/subjects.tsx';
+import { Empty, Loaded, Page, Tabs } from '#dashboard/ui/layout.tsx';
+import { ServiceActions } from './actions.tsx';
+import { Logs } from './logs.tsx';
+import { Revisions } from './revisions.tsx';
+import { type OfService, recordsOf, rollsOut } from './service.ts';
+import { Summary } from './summary.tsx';
+import { Why } from './why.tsx';
+
+const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [
+  { path: '', label: 'Summary', content: Summary },
+  { path: '/logs', label: 'Logs', content: Logs },
+  { path: '/revisions', label: 'Revisions', content: Revisions, isFor: rollsOut },
+  { path: '/events', label: 'Events', content: ServiceEvents },
+];
+
+export function Service() {
+  const { name = '', tab } = useParams();
+  const records = useRecords('service', name);
+  const service = records.data?.find((one) => one.name === name);
+  const [state] = useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data ?? [];
+  const offered = tabs.filter(({ isFor }) => !service || (isFor?.(service) ?? true));
+  const Content = offered.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
+  const stack = service?.stack === undefined ? [] : [{ label: service.stack, href: `/stacks/${service.stack}` }];
+  return (
+    <Page
+      title={name}
+      parents={[{ label: 'Overview', href: '/' }, ...stack]}
+      status={state && <ServiceStatus service={state} />}
+      summary={state && <span className="clipped">{state.image}</span>}
+      actions={service && rollsOut(service) && <ServiceActions service={service} />}
+    >
+      <Why name={name} isFailing={state !== undefined && state.ready < state.desired} />
+      <Loaded query={records}>
+        {() =>
+          service ? (
+            <>
+              <Tabs tabs={offered.map(({ label, path }) => ({ label, href: `/services/${name}${path}` }))} />
+              <Content service={service} />
+            </>
+          ) : (
+            <Empty title={`There is no valid service ${name}`}>
+              <Link href="/">Go to the overview</Link>
+            </Empty>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function ServiceEvents({ service: { name } }: OfService) {
+  const events = useOperation('listEvents', { subject: `service/${name}` }, { watch: ['event'] });
+  return <Loaded query={events}>{(found) => <Events events={found.slice(-200)} />}</Loaded>;
+}

@@ -1,0 +1,138 @@
+// The first tab of a service: its rollout, instances and routes.
+import { Link } from 'wouter';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf } from '#dashboard/api/types.ts';
+import { Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Pause } from './actions.tsx';
+import { type OfService, rollsOut } from './service.ts';
+
+type Instance = RecordOf<'instance'>;
+type NameOf = (revision: string | undefined) => string | undefined;
+
+const instanceTones: Record<Instance['state'], Tone> = {
+  ready: 'good',
+  completed: 'good',
+  starting: 'busy',
+  unhealthy: 'bad',
+  draining: 'idle',
+  gone: 'idle',
+};
+const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
+
+export function Summary({ service }: OfService) {
+  const instances = useRecords('instance', service.name);
+  const revisions = useRecords('revision', service.name).data;
+  const nameOf: NameOf = (revision) => String(revisions?.find((one) => one.revision === revision)?.number ?? revision?.slice(0, 8) ?? '');
+  return (
+    <>
+      {rollsOut(service) && <Rollout service={service} instances={instances.data ?? []} nameOf={nameOf} />}
+      <Section title="Instances">
+        <Loaded query={instances}>
+          {(found) => (
+            <Table
+              label="instances"
+              rows={found}
+              keyOf={({ instance_id: id }) => id}
+              textOf={({ instance_id: id, node_id: node, state }) => `${id} ${node} ${state}`}
+              columns={[
+                {
+                  title: 'Instance',
+                  cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
+                },
+                { title: 'State', cell: ({ state }) => <Status tone={instanceTones[state]}>{wordsOf(state)}</Status> },
+                { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
+                {
+                  title: 'Address',
+                  kind: 'detail',
+                  cell: (one) => <span className="muted">{one.has_no_port ? one.ip : `${one.ip}:${one.port}`}</span>,
+                },
+                { title: 'Created', kind: 'detail', cell: ({ registered_at: at }) => <Time at={at} /> },
+                { title: 'Revision', kind: 'detail', cell: ({ revision }) => nameOf(revision) },
+                { title: 'Restarts', kind: 'number', cell: ({ restarts = 0 }) => restarts },
+              ]}
+            />
+          )}
+        </Loaded>
+      </Section>
+      {service.routes && service.routes.length > 0 && <Routes service={service} />}
+    </>
+  );
+}
+
+const mostMarks = 60;
+
+function Rollout({ service, instances, nameOf }: OfService & { instances: readonly Instance[]; nameOf: NameOf }) {
+  const [status] = useRecords('service-status', service.name).data ?? [];
+  if (!status?.rollout) return null;
+  const { state, revision, from_revision: from, since, message } = status.rollout;
+  const updated = instances.filter((one) => one.revision === revision && one.desired !== 'stopped');
+  const ready = updated.filter((one) => instanceTones[one.state] === 'good').length;
+  const tones = updated.map((one) => instanceTones[one.state]).sort((a, b) => Number(b === 'good') - Number(a === 'good'));
+  return (
+    <Section
+      title="Rollout"
+      note={<Time at={since} />}
+      actions={(state === 'progressing' || service.update?.paused) && <Pause service={service} />}
+    >
+      <div className="card padded column">
+        <div className="row">
+          <strong>
+            Revision {state !== 'complete' && from !== undefined && `${nameOf(from)} → `}
+            {nameOf(revision)}
+          </strong>
+          <span className="muted grow">
+            {ready} of {status.desired} ready
+          </span>
+          <Status tone={rolloutTones[state]}>{wordsOf(state)}</Status>
+        </div>
+        <span className="marks">
+          {Array.from({ length: Math.min(mostMarks, status.desired) }, (_, at) => (
+            <i key={at} className={tones[Math.floor(at * Math.max(1, status.desired / mostMarks))]} />
+          ))}
+        </span>
+        {message && (
+          <p className="muted">
+            <Sentence text={message} />
+          </p>
+        )}
+      </div>
+    </Section>
+  );
+}
+
+const certificateTones = { valid: 'good', pending: 'busy', expired: 'bad', failed: 'bad', http_only: 'warn', unknown: 'idle' } as const;
+
+function Routes({ service: { routes = [] } }: OfService) {
+  const { data: certificates } = useOperation('listHostCertificates', {}, { watch: ['ingress', 'tls-report', 'liveness'] });
+  const rows = routes.map((route) => {
+    const own = certificates?.filter(({ host }) => host === route.host) ?? [];
+    const address =
+      route.listen === undefined ? `${route.host ?? '*'}${route.path ?? ''}` : `${route.protocol ?? 'tcp'} port ${route.listen}`;
+    return { route, address, certificate: own.find(({ state }) => state !== 'valid') ?? own[0] };
+  });
+  return (
+    <Section title="Routes">
+      <Table
+        label="routes"
+        rows={rows}
+        keyOf={({ address }) => address}
+        columns={[
+          { title: 'Route', cell: ({ address }) => <strong>{address}</strong> },
+          {
+            title: 'Certificate',
+            cell: ({ certificate: one }) =>
+              one ? (
+                <Status tone={certificateTones[one.state]}>{wordsOf(one.state)}</Status>
+              ) : (
+                <span className="muted">{certificates ? 'None' : '–'}</span>
+              ),
+          },
+          { title: 'Source', kind: 'detail', cell: ({ certificate }) => <span className="muted">{certificate?.tls ?? '–'}</span> },
+          { title: 'Expires', kind: 'number', cell: ({ certificate }) => <Time at={certificate?.expires_at} /> },
+        ]}
+      />
+    </Section>
+  );
+}

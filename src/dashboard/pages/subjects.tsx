@@ -1,0 +1,128 @@
+// How several pages show services, problems and events.
+import { useState } from 'react';
+import { Link } from 'wouter';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Empty } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+
+export type ServiceSummary = ResultOf<'listServices'>[number];
+
+/** The records that the state of a service depends on. */
+export const serviceKinds = ['service', 'service-status', 'instance', 'job-run', 'liveness'] as const;
+
+const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
+
+export function stateOf({ state, ready, desired, is_job: isJob }: ServiceSummary): { tone: Tone; label: string } {
+  if (state === 'waiting' && isJob) return { tone: 'idle', label: 'Waiting' };
+  if (state === 'waiting') return ready < desired ? { tone: 'warn', label: 'Not ready' } : { tone: 'busy', label: 'Updating' };
+  return { tone: state === 'failed' ? 'bad' : state === 'stopped' ? 'idle' : 'good', label: wordsOf(state) };
+}
+
+/** Those that need attention first. */
+export function byUrgency(services: readonly ServiceSummary[]): ServiceSummary[] {
+  return services.toSorted((a, b) => urgency.indexOf(stateOf(a).tone) - urgency.indexOf(stateOf(b).tone));
+}
+
+export function ServiceStatus({ service }: { service: ServiceSummary }) {
+  const { label, tone } = stateOf(service);
+  return <Status tone={tone}>{label}</Status>;
+}
+
+export function ServiceTable({ services, first }: { services: readonly ServiceSummary[]; first: number }) {
+  return (
+    <Table
+      label="services"
+      first={first}
+      rows={byUrgency(services)}
+      keyOf={({ service }) => service}
+      textOf={(one) => `${one.service} ${one.image} ${stateOf(one).label}`}
+      columns={[
+        { title: 'Service', cell: ({ service }) => <Link href={`/services/${service}`}>{service}</Link> },
+        { title: 'State', cell: (one) => <ServiceStatus service={one} /> },
+        { title: 'Runs', kind: 'detail', cell: ({ image }) => <code className="muted clipped">{image}</code> },
+        {
+          title: 'Ready',
+          kind: 'number',
+          cell: (one) => (one.is_job ? <span className="muted">job</span> : `${one.ready}/${one.desired}`),
+        },
+      ]}
+    />
+  );
+}
+
+/** `service/web slot 1`, with a link if it has a page. */
+export function Subject({ subject }: { subject: string }) {
+  const [, kind, name = '', rest] = /^(service|instance|job-run|node)\/([\w.-]+)(.*)$/.exec(subject) ?? [];
+  if (kind === undefined || (kind === 'instance' && !rest?.startsWith('/'))) return <strong>{subject}</strong>;
+  return (
+    <span>
+      <Link href={`/${kind === 'node' ? 'nodes' : 'services'}/${name}`}>
+        <strong>{kind === 'node' ? `Node ${name}` : name}</strong>
+      </Link>
+      <span className="muted">{rest}</span>
+    </span>
+  );
+}
+
+const severities = { critical: 'bad', warning: 'warn', notice: 'idle' } as const;
+const firstProblems = 5;
+
+export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {
+  const [limit, setLimit] = useState(firstProblems);
+  return (
+    <ul className="card list">
+      {problems.slice(0, limit).map(({ subject, severity, since, message, advice }) => (
+        <li key={`${subject} ${message}`} className="problem">
+          <Status tone={severities[severity]}>{wordsOf(severity)}</Status>
+          <div>
+            <Subject subject={subject} />
+            <p>
+              <Sentence text={message} />
+            </p>
+            <p className="muted">
+              <Sentence text={advice} />
+            </p>
+          </div>
+          <small className="muted">{since && <Time at={since} />}</small>
+        </li>
+      ))}
+      {problems.length > limit && (
+        <li>
+          <button type="button" className="quiet" onClick={() => setLimit(limit + 50)}>
+            Show more ({problems.length - limit})
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+/** `events`: newest last. */
+export function Events({ events }: { events: ResultOf<'listEvents'> }) {
+  if (events.length === 0) return <Empty title="No recent events" />;
+  return (
+    <ol className="card list">
+      {events.toReversed().map(({ kind, id, service, reason, message, count, first_at: first, last_at: last }) => (
+        <li key={`${kind} ${id} ${reason} ${first} ${message}`} className="event">
+          <p>
+            {service === undefined ? (
+              <Subject subject={`${kind}/${id}`} />
+            ) : (
+              <Link href={`/services/${service}`}>
+                <strong>{id}</strong>
+              </Link>
+            )}{' '}
+            <span className="muted">
+              {message}
+              {count > 1 && ` (${count} times)`}
+            </span>
+          </p>
+          <small className="muted">
+            <Time at={last} />
+          </small>
+        </li>
+      ))}
+    </ol>
+  );
+}

@@ -1,0 +1,2 @@
+// esbuild puts imported style sheets into the dashboard's one.
+declare module '*.css';

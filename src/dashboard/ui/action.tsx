@@ -1,0 +1,158 @@
+// The one way in which the dashboard changes something.
+// Guarantees: nothing is written before the person has seen the difference and confirmed it. Host access is granted only for the
+// requests that were shown. An action that the person's roles do not allow is not offered.
+import { useMutation } from '@tanstack/react-query';
+import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
+import { call, RequestError } from '#dashboard/api/client.ts';
+import { noteChanges } from '#dashboard/api/live.ts';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
+import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
+import { Failure, Loaded } from './layout.tsx';
+import { Command } from './text.tsx';
+
+/** The operations that have a dry run with the same input. */
+const dryRuns: Partial<Record<OperationName, 'diffDocuments' | 'diffStack'>> = {
+  applyDocuments: 'diffDocuments',
+  deployStack: 'diffStack',
+};
+
+interface ActionProps<N extends OperationName> {
+  /** A verb, on the button that opens the dialog and on the one that confirms. */
+  label: string;
+  /** Of the dialog: `Scale web`. */
+  title: string;
+  operation: N;
+  input: InputOf<N>;
+  /** The stack that it concerns, for people whose roles are limited to stacks. */
+  stack?: string | undefined;
+  /** The difference. Not needed for an operation with a dry run. */
+  changes?: readonly Change[];
+  /** The equivalent command; see `ctl`. */
+  command: string;
+  look?: 'primary' | 'danger' | 'quiet';
+  /** The fields are not filled in yet. */
+  isIncomplete?: boolean;
+  /** Fields and explanations, above the difference. */
+  children?: ReactNode;
+  /** Keeps the dialog open with the result, such as a new token. */
+  showResult?: (result: ResultOf<N>) => ReactNode;
+  onOpen?: () => void;
+  onProgress?: (progress: ProgressOf<N>) => void;
+  onDone?: (result: ResultOf<N>) => void;
+}
+
+export function Action<N extends OperationName>(props: ActionProps<N>) {
+  const [isOpen, setOpen] = useState(false);
+  if (!useMay(props.operation, props.stack)) return null;
+  const open = (): void => {
+    props.onOpen?.();
+    setOpen(true);
+  };
+  return (
+    <>
+      <button type="button" className={props.look} aria-haspopup="dialog" onClick={open}>
+        {props.label}
+      </button>
+      {isOpen && <Confirmation {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+/** Operations that write several records report the failure of each in their result. */
+function checkWritten(result: unknown): void {
+  const records = (Array.isArray(result) ? result : []) as Partial<ResultOf<'applyDocuments'>[number]>[];
+  const failures = records.flatMap(({ error, id, kind }) => (error ? [{ ...error, message: `${kind}/${id}: ${error.message}` }] : []));
+  const advice = failures[0]?.next;
+  if (failures.length > 0)
+    throw new RequestError({ status: 409, detail: failures.map(({ message }) => message).join('\n'), ...(advice && { advice }) });
+}
+
+function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
+  const dryRun = dryRuns[operation as OperationName];
+  const preview = useOperation(dryRun as 'diffDocuments', input as never, { enabled: dryRun !== undefined && !isIncomplete, watch: [] });
+  const change = useMutation({
+    networkMode: 'always',
+    gcTime: 0,
+    async mutationFn(confirmed: readonly string[]) {
+      const result = await call(
+        operation,
+        confirmed.length > 0 ? ({ ...(input as object), confirmed } as InputOf<N>) : input,
+        onProgress && { onProgress },
+      );
+      checkWritten(result);
+      return result;
+    },
+    onSettled: () => noteChanges(),
+  });
+  const needed = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
+  const requests = (needed?.requests as AccessRequest[] | undefined) ?? (dryRun && preview.data?.host_access) ?? [];
+  const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
+  // Other operations, such as a restart, take no confirmation: their error says how to grant.
+  const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
+  return { preview: dryRun && preview, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
+}
+
+const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'rollbackStack', 'putRecord', 'writeEdit']);
+
+function Confirmation<N extends OperationName>(props: ActionProps<N> & { onClose: () => void }) {
+  const { label, title, changes, command, look, isIncomplete, children, showResult, onDone, onClose } = props;
+  const { preview, change, requests, isAsked, isExplained } = useConfirmation(props);
+  const [agreed, setAgreed] = useState('');
+  const dialog = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  useEffect(() => dialog.current?.showModal(), []);
+  const ids = isAsked ? requests.map(({ id }) => id) : [];
+  const isAgreed = ids.length === 0 || agreed === ids.join();
+  const isReady = !isIncomplete && !change.isPending && isAgreed && (!preview || (preview.isSuccess && preview.isFetchedAfterMount));
+  const onSuccess = (result: ResultOf<N>): void => {
+    if (!showResult) dialog.current?.close();
+    onDone?.(result);
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (isReady && !change.isSuccess) change.mutate(ids, { onSuccess });
+        }}
+      >
+        <h2 id={titleId}>{title}</h2>
+        {change.isSuccess && showResult ? (
+          <div className="dialog-body">{showResult(change.data)}</div>
+        ) : (
+          <div className="dialog-body">
+            {children}
+            {changes && <Changes changes={changes} />}
+            {preview && !isIncomplete && <Loaded query={preview}>{(data) => <Planned preview={data} />}</Loaded>}
+            {requests.map((request) => (
+              <HostAccess key={request.id} request={request} />
+            ))}
+            {isAsked && (
+              <label className="row">
+                <input type="checkbox" checked={isAgreed} onChange={({ target }) => setAgreed(target.checked ? ids.join() : '')} />
+                Grant this host access
+              </label>
+            )}
+            <div className="field">
+              <small className="muted">The same in a terminal</small>
+              <Command text={isAsked ? `${command} --allow-host-access` : command} />
+            </div>
+            {change.error && !isExplained && <Failure error={change.error} />}
+          </div>
+        )}
+        <footer className="row">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            {change.isSuccess || change.isPending ? 'Close' : 'Cancel'}
+          </button>
+          {!change.isSuccess && (
+            <button type="submit" className={look === 'danger' ? 'primary danger' : 'primary'} disabled={!isReady}>
+              {change.isPending ? 'Working…' : label}
+            </button>
+          )}
+        </footer>
+      </form>
+    </dialog>
+  );
+}

@@ -1,0 +1,103 @@
+// Shows what an action would change, and the host access that it asks for.
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Notice } from './layout.tsx';
+import { count, Output, printable, Sentence, Status, type Tone } from './text.tsx';
+
+export type Preview = ResultOf<'diffDocuments'> & { warnings?: string[] };
+export type AccessRequest = Preview['host_access'][number];
+export type Difference = Preview['changes'][number]['differences'][number];
+
+/** What happens to one thing, such as `service/web`. */
+export interface Change {
+  subject: string;
+  action: 'create' | 'update' | 'delete' | 'unchanged';
+  differences?: readonly Difference[];
+  notes?: readonly string[] | undefined;
+}
+
+const tones: Record<Change['action'], Tone> = { create: 'good', update: 'busy', delete: 'bad', unchanged: 'idle' };
+
+const show = (value: unknown): string => printable(typeof value === 'string' && value !== '' ? value : JSON.stringify(value));
+
+export function Differences({ differences }: { differences: readonly Difference[] }) {
+  return (
+    <dl className="differences">
+      {differences.map(({ path, before, after }) => (
+        <div key={path}>
+          <dt>{path.replace(/^\$\.?/, '') || 'record'}</dt>
+          <dd>
+            {before !== undefined && <del>{show(before)}</del>}
+            {after !== undefined && <ins>{show(after)}</ins>}
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export function Changes({ changes }: { changes: readonly Change[] }) {
+  const shown = changes.filter(({ action, notes = [] }) => action !== 'unchanged' || notes.length > 0);
+  if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
+  return (
+    <ul className="card list">
+      {shown.map(({ subject, action, differences = [], notes = [] }) => (
+        <li key={subject}>
+          <div className="row">
+            <strong className="grow">{subject}</strong>
+            <Status tone={tones[action]}>{action}</Status>
+          </div>
+          {differences.length > 0 && <Differences differences={differences} />}
+          {notes.map((note) => (
+            <p key={note} className="muted">
+              <Sentence text={note} />
+            </p>
+          ))}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** The result of a dry run, without its host access. */
+export function Planned({ preview: { changes, actions, blocked, warnings = [] } }: { preview: Preview }) {
+  return (
+    <>
+      <Changes changes={changes.map((change) => ({ ...change, subject: `${change.kind}/${change.id}` }))} />
+      {[...warnings, ...new Set(blocked.map(({ message }) => message))].map((text) => (
+        <Notice key={text} tone="warn" title={<Sentence text={text} />} />
+      ))}
+      {actions.length > 0 && (
+        <details>
+          <summary>The controller then takes {count(actions.length, 'step')}</summary>
+          <Output label="Steps" text={actions.map(({ key, reason }) => `${key.split('/').slice(-3).join('/')}: ${reason}`).join('\n')} />
+        </details>
+      )}
+    </>
+  );
+}
+
+export function HostAccess({ request }: { request: AccessRequest }) {
+  const { service, access, granted, executes, placement, secrets = [] } = request;
+  return (
+    <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
+      <ul>
+        {access.map((one) => (
+          <li key={one}>
+            <code>{printable(one)}</code> {granted.includes(one) && '(granted before)'}
+          </li>
+        ))}
+      </ul>
+      {request.later_revisions && <p>The grant holds for every image and command that a deployer chooses later.</p>}
+      {request.is_stored && <p>What it executes comes from the store, and another person may have written it. Check it first.</p>}
+      {secrets.map(({ name, version, created_by: author = 'an unknown person' }) => (
+        <p key={`${name} ${version}`}>
+          It gets the secret <code>{name}</code>, which {author} has set.
+        </p>
+      ))}
+      <details open={request.is_stored}>
+        <summary>What it executes, and where</summary>
+        <Output label={`What ${service} executes`} text={JSON.stringify({ ...executes, placement }, undefined, 2)} />
+      </details>
+    </Notice>
+  );
+}

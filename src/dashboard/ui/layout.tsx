@@ -1,0 +1,155 @@
+// The parts that every page is made of, and its empty, loading and error states.
+import type { UseQueryResult } from '@tanstack/react-query';
+import { type ReactNode, useId } from 'react';
+import { Link, useLocation } from 'wouter';
+import { RequestError, statusOf } from '#dashboard/api/client.ts';
+import { Sentence, type Tone } from './text.tsx';
+
+interface PageProps {
+  title: string;
+  /** The pages above this one. */
+  parents?: readonly { label: string; href: string }[];
+  /** Beside the title. */
+  status?: ReactNode;
+  /** One line below the title. */
+  summary?: ReactNode;
+  actions?: ReactNode;
+  children: ReactNode;
+}
+
+export function Page({ title, parents = [], status, summary, actions, children }: PageProps) {
+  return (
+    <>
+      <title>{`${title} · PhotonCloud`}</title>
+      <header className="page-head">
+        <div>
+          {parents.length > 0 && (
+            <nav className="parents" aria-label="Parent pages">
+              {parents.map(({ href, label }) => (
+                <Link key={href} href={href}>
+                  {label}
+                </Link>
+              ))}
+            </nav>
+          )}
+          <div className="row">
+            <h1>{title}</h1>
+            {status}
+          </div>
+          {summary && <p className="muted">{summary}</p>}
+        </div>
+        <div className="row">{actions}</div>
+      </header>
+      {children}
+    </>
+  );
+}
+
+export function Section({ title, note, actions, children }: { title: string; note?: ReactNode; actions?: ReactNode; children: ReactNode }) {
+  const id = useId();
+  return (
+    <section aria-labelledby={id}>
+      <div className="section-head">
+        <h2 id={id}>{title}</h2>
+        <span className="muted grow">{note}</span>
+        {actions}
+      </div>
+      {children}
+    </section>
+  );
+}
+
+/** Each tab has an address. */
+export function Tabs({ tabs }: { tabs: readonly { label: string; href: string }[] }) {
+  const [location] = useLocation();
+  return (
+    <nav className="tabs" aria-label="Views">
+      {tabs.map(({ href, label }) => (
+        <Link key={href} href={href} aria-current={location === href ? 'page' : undefined}>
+          {label}
+        </Link>
+      ))}
+    </nav>
+  );
+}
+
+/** Names with their values. Leaves out those without one. */
+export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
+  const known = Object.entries(facts).filter(([, value]) => value !== undefined && value !== false && value !== '');
+  return (
+    <dl className="facts">
+      {known.map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** `children`: one input, select or textarea. */
+export function Field({ label, hint, children }: { label: string; hint?: string; children: ReactNode }) {
+  return (
+    <label className="field">
+      <span>{label}</span>
+      {children}
+      {hint && <small className="muted">{hint}</small>}
+    </label>
+  );
+}
+
+export function Notice({ tone, title, children }: { tone: Tone; title: ReactNode; children?: ReactNode }) {
+  return (
+    <div className={`notice ${tone}`} role={tone === 'bad' ? 'alert' : undefined}>
+      <strong>{title}</strong>
+      {children}
+    </div>
+  );
+}
+
+/** `children`: how to get the first one. */
+export function Empty({ title, children }: { title: string; children?: ReactNode }) {
+  return (
+    <div className="empty">
+      <strong>{title}</strong>
+      {children}
+    </div>
+  );
+}
+
+export function Loading() {
+  return (
+    <div className="loading" role="status" aria-label="Loading">
+      <i />
+      <i />
+      <i />
+    </div>
+  );
+}
+
+/** What failed, why, and what to do. */
+export function Failure({ error }: { error: Error }) {
+  const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
+  return (
+    <Notice tone={statusOf(error) === 403 ? 'idle' : 'bad'} title={<Sentence text={error.message} />}>
+      {path && !error.message.includes(path) && (
+        <p>
+          In <code>{path}</code>
+        </p>
+      )}
+      {expected && <p>Expected: {expected}</p>}
+      {advice && (
+        <p>
+          <Sentence text={advice} />
+        </p>
+      )}
+    </Notice>
+  );
+}
+
+/** Without a connection the last answer stays: the frame says that it may be outdated. */
+export function Loaded<T>({ query: { data, error }, children }: { query: UseQueryResult<T>; children: (data: T) => ReactNode }) {
+  if (error && (data === undefined || statusOf(error) !== 0)) return <Failure error={error} />;
+  return data === undefined ? <Loading /> : children(data);
+}

@@ -1,0 +1,98 @@
+// Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
+import { type ReactNode, useState, useSyncExternalStore } from 'react';
+
+/** The only use of colour. */
+export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
+
+export function Status({ tone, children }: { tone: Tone; children: ReactNode }) {
+  return <span className={`status ${tone}`}>{children}</span>;
+}
+
+export function count(number: number, noun: string): string {
+  return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
+}
+
+/** `rolled_back` as `Rolled back`. */
+export function wordsOf(code: string): string {
+  return code.replaceAll('_', ' ').replace(/^./, (first) => first.toUpperCase());
+}
+
+const units = [
+  [86_400, 'd'],
+  [3600, 'h'],
+  [60, 'min'],
+] as const;
+
+function distanceOf(at: string): string {
+  const seconds = (Date.now() - Date.parse(at)) / 1000;
+  const unit = units.find(([size]) => Math.abs(seconds) >= size);
+  if (!unit) return Number.isNaN(seconds) ? at : seconds < -5 ? 'in under a minute' : 'just now';
+  const amount = `${Math.floor(Math.abs(seconds) / unit[0])} ${unit[1]}`;
+  return seconds < 0 ? `in ${amount}` : `${amount} ago`;
+}
+
+function everyFewSeconds(notify: () => void): () => void {
+  const timer = setInterval(notify, 10_000);
+  return () => clearInterval(timer);
+}
+
+/** A time in the past or the future: `5 min ago`, `in 89 d`. */
+export function Time({ at }: { at: string | undefined }) {
+  const text = useSyncExternalStore(everyFewSeconds, () => at && distanceOf(at));
+  if (at === undefined) return <span className="muted">–</span>;
+  return (
+    <time dateTime={at} title={new Date(at).toLocaleString()}>
+      {text}
+    </time>
+  );
+}
+
+/** A command line with these arguments, quoted for a shell. */
+export function ctl(...words: readonly (string | number)[]): string {
+  const quoted = words.map(String).map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
+  return ['photoncloud-ctl', ...quoted].join(' ');
+}
+
+/** Text to copy, such as a command or a token. */
+export function Command({ text }: { text: string }) {
+  const [copied, setCopied] = useState<string>();
+  return (
+    <div className="command">
+      <code>{text}</code>
+      <button type="button" className="quiet" onClick={() => void navigator.clipboard.writeText(text).then(() => setCopied(text))}>
+        {copied === text ? 'Copied' : 'Copy'}
+      </button>
+    </div>
+  );
+}
+
+/** A message of the API as a sentence, with its commands and the words in backticks as code. */
+export function Sentence({ text }: { text: string }) {
+  const parts = text.split(/`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|on the) )/);
+  return (
+    <>
+      {parts.map((part, at) =>
+        at % 3 === 0
+          ? at === 0
+            ? part.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())
+            : part
+          : part && <code key={at}>{part}</code>,
+      )}
+    </>
+  );
+}
+
+/** Without the sequences that colour a terminal, and without characters that hide or reorder text. */
+export function printable(text: string): string {
+  // oxlint-disable-next-line no-control-regex
+  return text.replaceAll(/\u001b\[[0-9;?]*[ -/]*[@-~]|\r$/gm, '').replaceAll(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, '\ufffd');
+}
+
+/** What a program wrote. */
+export function Output({ label, text }: { label: string; text: string }) {
+  return (
+    <pre className="output" role="group" aria-label={label} tabIndex={0}>
+      {printable(text)}
+    </pre>
+  );
+}

@@ -183,8 +183,7 @@ function bearerOf({ headers }: FastifyRequest): string | undefined {
 }
 
 function refuseCrossSite(request: FastifyRequest): void {
-  if (isCrossSite(request.headers, originOf(request)))
-    throw new PhotonError('api_denied', 'other web pages and forms may not use this API', { expected: 'content-type: application/json' });
+  if (isCrossSite(request.headers, originOf(request))) throw new PhotonError('api_denied', 'other web pages may not use this API');
 }
 
 function tooMany(): HttpError {

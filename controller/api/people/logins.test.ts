@@ -136,8 +136,6 @@ describe('tokens, links and sessions', () => {
       { origin: api.url(1) },
       { 'sec-fetch-site': 'cross-site' },
       { 'sec-fetch-site': 'same-site' },
-      { 'content-type': 'text/plain' },
-      { 'content-type': 'application/x-www-form-urlencoded' },
     ];
     const token = await linkOf(api, admin);
     for (const caller of [await browserOf(api, admin), admin]) {
@@ -148,6 +146,10 @@ describe('tokens, links and sessions', () => {
         const upgrade = { ...headers, connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' };
         for (const all of [headers, upgrade]) assert.equal((await api.send(changesPath, having(all))).resume().statusCode, 403);
       }
+      // The forms of an old browser have none of these headers.
+      for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'multipart/form-data'])
+        for (const path of [operationPath('listSessions'), loginPaths.link, loginPaths.logout])
+          assert.equal((await post(api, path, { token }, having({ 'content-type': type }))).status, 415);
       assert.equal(await statusOf(having({ origin: api.url(), 'sec-fetch-site': 'same-origin' })), 200);
     }
   });

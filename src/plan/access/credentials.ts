@@ -16,7 +16,7 @@ const hourMs = 3_600_000;
 
 /** `lifetimeMs`: the longest. `most`: in the cluster. */
 export const credentialRules = {
-  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 1 },
+  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: Infinity },
   session: { lifetimeMs: 12 * hourMs, most: 2000, mostOfPerson: 32 },
   link: { lifetimeMs: hourMs / 4, most: 1000, mostOfPerson: 32 },
   passkey: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 16 },

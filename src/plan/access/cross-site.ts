@@ -4,14 +4,10 @@
 export interface BrowserHeaders {
   origin?: string | undefined;
   'sec-fetch-site'?: string | undefined;
-  'content-type'?: string | undefined;
 }
-
-/** A page can send these without asking the server first. */
-const typesOfForms = /^\s*(application\/x-www-form-urlencoded|multipart\/form-data|text\/plain)/i;
 
 /** `own`: the origin that the request was sent to. Another port or subdomain is foreign: a deployer's app may run there. */
 export function isCrossSite(headers: BrowserHeaders, own: string): boolean {
-  const { 'content-type': type = '', origin = own, 'sec-fetch-site': site = 'none' } = headers;
-  return origin !== own || !['same-origin', 'none'].includes(site) || typesOfForms.test(type);
+  const { origin = own, 'sec-fetch-site': site = 'none' } = headers;
+  return origin !== own || !['same-origin', 'none'].includes(site);
 }

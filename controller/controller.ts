@@ -31,6 +31,7 @@ import { campaign, type Election, type Leadership } from '#store/election.ts';
 import { createEventRecorder, type EventOutcome, type EventRecorder } from '#store/events.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from './address-checks.ts';
+import type { Lead } from './alerts/alerts.ts';
 import { Applier } from './apply.ts';
 import { copyReports, type CopyPorts } from './copy-reports.ts';
 import { startCompaction } from './maintenance/compaction.ts';
@@ -85,6 +86,8 @@ export interface Controller {
   /** Resolves when the cluster has been read for the first time. */
   readonly ready: Promise<void>;
   leads(): boolean;
+  /** Undefined unless it leads and its copy of the cluster is live. */
+  lead(): Lead | undefined;
   /** Name of the leader, as last read from the store. */
   leader(): string | undefined;
   /** Why this controller is not ready, as text; undefined if it is. */
@@ -236,6 +239,12 @@ class ClusterController implements Controller {
 
   leads(): boolean {
     return this.#election?.leadership() !== undefined;
+  }
+
+  lead(): Lead | undefined {
+    const term = this.#election?.leadership();
+    if (!term || this.#mirror.state() !== 'live') return undefined;
+    return { term, fence: this.#trustsStore() ? term.fence : undefined, entries: (prefix) => this.#mirror.entries(prefix) };
   }
 
   leader(): string | undefined {

@@ -21,6 +21,8 @@ import { startChainWitness } from '#store/audit/chain-witness.ts';
 import { reachAgent } from '#api/agent-client.ts';
 import { findAgent } from '#api/clients/find-agent.ts';
 import type { NodeNetwork } from './address-checks.ts';
+import { Alerts } from './alerts/alerts.ts';
+import { sendAlert } from './alerts/send.ts';
 import { addressesOf } from './api/tls-listener.ts';
 import { type Api, type ApiOptions, type ApiOutcome, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from './config.ts';
@@ -43,7 +45,11 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const { cluster } = settings;
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
   const authorities = await openConfiguredCa(settings, log);
-  const { store, endpoints, users } = openOwnStore(cluster, { authorities, directory: settings.state_dir ?? settings.api?.ca_dir, log });
+  const { store, endpoints, inspector, users } = openOwnStore(cluster, {
+    authorities,
+    directory: settings.state_dir ?? settings.api?.ca_dir,
+    log,
+  });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
   // The audit key is read first, so that a wrong path stops the program before any part starts.
@@ -65,12 +71,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
   const api = authorities && (await startApi(settings, { store, log, audit, authorities, endpoints, neededImages }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
-  const network: NodeNetwork = {
-    storeEndpoints: () => [...endpoints(), ...(settings.api?.store_endpoints ?? [])],
-    ownAddresses: addressesOf,
-    reachAgent: async (nodeId, address) =>
-      reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
-  };
+  const network = networkOf(settings, { store, endpoints });
   const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users };
   const controller = await createController(
     { ...ports, vault: api?.vault, registries: new RegistryClient(), watchdog: createWatchdog(systemClock, log) },
@@ -93,11 +94,14 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     unready: () => controller.unready(),
   });
   const backups = api && backUpDaily(settings, { api, authorities, controller, log });
+  const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
+  const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id, vault: api?.vault });
   continueAfterExceptions(log);
   log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
   if (!signal.aborted) await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
   log.info({}, 'stopping: finishing open requests and writes');
   backups?.close();
+  await alerts.close();
   await api?.close();
   await controller.close();
   await users.close();
@@ -106,6 +110,15 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await health.close();
   await store.close();
   authorities?.close();
+}
+
+function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>): NodeNetwork {
+  return {
+    storeEndpoints: () => [...endpoints(), ...(api?.store_endpoints ?? [])],
+    ownAddresses: addressesOf,
+    reachAgent: async (nodeId, address) =>
+      reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
+  };
 }
 
 function backUpDaily(

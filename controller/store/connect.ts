@@ -3,6 +3,7 @@ import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
+import type { StoreInspector } from '#ops/context.ts';
 import { openStoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';
@@ -13,6 +14,7 @@ import { storeIdentity } from './client-certificate.ts';
 import { EtcdUserSync } from './sync-etcd-users.ts';
 
 export interface OwnStore {
+  inspector: StoreInspector;
   store: Store;
   /** Current endpoints. */
   endpoints: () => readonly string[];
@@ -34,12 +36,14 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
   const tls = new TlsPin(directory, clusterId, cluster.endpoints);
   const endpoints = (): readonly string[] => tls.secured(cluster.endpoints);
   const options = { ...storeOptions(endpoints(), cluster, tls), ...(identity && { identity }) };
+  const access = openStoreAccess(clusterId, options);
   return {
     // The controller's own record reports that it is frozen.
     store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, {
       exceptPrefix: prefixOf(clusterId, 'controller'),
     }),
     endpoints,
-    users: new EtcdUserSync({ access: openStoreAccess(clusterId, options), clock: systemClock, log }),
+    users: new EtcdUserSync({ access, clock: systemClock, log }),
+    inspector: { state: async () => ({ isOn: await access.isOn(), ...(await access.members()) }), people: (user) => access.people(user) },
   };
 }

@@ -24,6 +24,7 @@ import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
 import type { Action, DirectAction, StoreAction } from './command.ts';
+import { addAlertCommands } from './commands/alert.ts';
 import { addApplyCommands } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
 import { addCompletionCommands } from './commands/completion/index.ts';
@@ -260,6 +261,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addVolumeCommands(program, action);
   addImageCommands(program, action, host.env);
   addRegistryCommands(program, action, host.stdin);
+  addAlertCommands(program, action, host.stdin);
   addDebugCommand(program, action, host);
   addExecCommand(program, action, host);
   addCopyCommand(program, action, host.streams);

@@ -254,6 +254,8 @@ export type ModRevision = number;
 export type AddressRanges3 = string[];
 
 export interface Records {
+  AlertChannel?: AlertChannel;
+  AlertState?: AlertState;
   ApiRequest?: ApiRequest;
   Assignment?: Assignment;
   AuditHead?: AuditHead;
@@ -293,6 +295,182 @@ export interface Records {
   TlsReport?: TlsReport;
   Volume?: Volume;
   WaitingMachine?: WaitingMachine;
+}
+/**
+ * A receiver of alerts: key `alerts/channels/{name}`. `alert add` writes it, and stores its URL as a secret.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "AlertChannel".
+ */
+export interface AlertChannel {
+  name: DnsLabel;
+  /**
+   * What the receiver gets.
+   */
+  format: 'json' | 'slack' | 'ntfy' | 'email';
+  /**
+   * Host of its URL, for people.
+   */
+  host: string;
+  /**
+   * Of the secret with its URL.
+   */
+  url_version: string;
+  /**
+   * Sender of e-mails.
+   */
+  from?: string;
+  /**
+   * Recipients of e-mails.
+   *
+   * @maxItems 20
+   *
+   * Items: An address.
+   */
+  to?: string[];
+  /**
+   * Seconds that a problem must last before its alert, and be absent before it is over.
+   */
+  delay_s: number;
+  /**
+   * A new value makes the leading controller send a test.
+   */
+  test_id?: string;
+}
+/**
+ * What a channel has received, and must still receive: key `alerts/state/{name}`. The leading controller writes it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "AlertState".
+ */
+export interface AlertState {
+  name: DnsLabel;
+  /**
+   * Problems that have an alert, and are not over.
+   *
+   * @maxItems 2000
+   *
+   * Items: A problem.
+   */
+  open: {
+    /**
+     * The same in the alert of a problem and in that of its end.
+     */
+    key: string;
+    /**
+     * What it concerns.
+     */
+    subject: string;
+    /**
+     * Notices send no alert.
+     */
+    severity: 'critical' | 'warning';
+    /**
+     * Code in snake_case.
+     */
+    reason: string;
+  }[];
+  /**
+   * The alert that the receiver has not confirmed.
+   */
+  pending?: {
+    /**
+     * The same in each attempt.
+     */
+    id: string;
+    /**
+     * When it was created.
+     */
+    at: string;
+    /**
+     * New and worse problems, the most severe first.
+     *
+     * @maxItems 20
+     *
+     * Items: A problem.
+     */
+    firing: {
+      /**
+       * The same in the alert of a problem and in that of its end.
+       */
+      key: string;
+      /**
+       * What it concerns.
+       */
+      subject: string;
+      /**
+       * Notices send no alert.
+       */
+      severity: 'critical' | 'warning';
+      /**
+       * Code in snake_case.
+       */
+      reason: string;
+      stack?: DnsLabel;
+      /**
+       * Since when.
+       */
+      since: string;
+      /**
+       * For the operator.
+       */
+      message: string;
+      /**
+       * What to do.
+       */
+      advice: string;
+    }[];
+    /**
+     * Their number, also of those that are not listed.
+     */
+    firing_count: number;
+    /**
+     * Problems that are over.
+     *
+     * @maxItems 20
+     *
+     * Items: A problem.
+     */
+    resolved: {
+      /**
+       * The same in the alert of a problem and in that of its end.
+       */
+      key: string;
+      /**
+       * What it concerns.
+       */
+      subject: string;
+      /**
+       * Notices send no alert.
+       */
+      severity: 'critical' | 'warning';
+      /**
+       * Code in snake_case.
+       */
+      reason: string;
+    }[];
+    /**
+     * Their number, also of those that are not listed.
+     */
+    resolved_count: number;
+  };
+  /**
+   * Absent if the last attempt succeeded.
+   */
+  failure?: {
+    /**
+     * The first failed attempt.
+     */
+    since: string;
+    /**
+     * Why the last one failed.
+     */
+    problem: string;
+  };
+  /**
+   * Of the last test that was attempted.
+   */
+  test_id?: string;
 }
 /**
  * A request to the API with an `Idempotency-Key`, kept for an hour: key `requests/{person_sha256}/{key_sha256}`.

@@ -43,6 +43,8 @@ export interface RecordByKind {
   'secret-value': t.SecretValue;
   'master-keys': t.MasterKeys;
   'api-request': t.ApiRequest;
+  'alert-channel': t.AlertChannel;
+  'alert-state': t.AlertState;
 }
 export type Kind = keyof RecordByKind;
 export type AnyRecord = RecordByKind[Kind];
@@ -204,6 +206,8 @@ export const kinds = {
   },
   'audit-head': { title: 'AuditHead', schema: 'audit-head', root: 'deployer', path: 'audit-heads/{writer}', aliases: [], operator: false },
   'master-keys': { title: 'MasterKeys', schema: 'master-keys', path: 'master-keys', aliases: [], operator: false },
+  'alert-channel': { title: 'AlertChannel', schema: 'alert-channel', path: 'alerts/channels/{name}', aliases: [], operator: false },
+  'alert-state': { title: 'AlertState', schema: 'alert-state', path: 'alerts/state/{name}', aliases: [], operator: false },
   secret: { title: 'Secret', schema: 'secret', path: 'secrets/{scope}/{name}', aliases: ['secrets'], operator: false },
   'secret-value': {
     title: 'SecretValue',

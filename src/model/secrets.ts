@@ -160,3 +160,14 @@ export function listedVariables({ name, variables }: SecretUse, value: Buffer): 
     throw new PhotonError('process_failed', `the secret ${name} has no variable ${variable}`, { next: 'Deploy the stack again' });
   });
 }
+
+const ofAlert = 'alert:';
+
+/** The secret with the URL of an alert channel. */
+export function alertSecret(channel: string): SecretId {
+  return { scope: clusterScope, name: `${ofAlert}${channel}` };
+}
+
+export function isAlertSecret({ name, scope }: SecretId): boolean {
+  return scope === clusterScope && name.startsWith(ofAlert);
+}

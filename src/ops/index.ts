@@ -41,6 +41,9 @@ export { diagnoseCluster } from './doctor/diagnose.ts';
 export { clusterStatus, listProblems } from './status.ts';
 export { explainSubject } from './why.ts';
 
+// Alerts
+export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from './alerts.ts';
+
 // Rollouts
 export { compareRevisions, pauseRollout, restartService, resumeRollout, rolloutHistory, rolloutStatus, undoRollout } from './rollouts.ts';
 export { scaleServices } from './scale.ts';

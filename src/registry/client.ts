@@ -185,12 +185,12 @@ async function referrersOf(repository: Repository, digest: string): Promise<{ di
 }
 
 /** Those of Node.js and those of the machine, which Docker trusts. */
-function knownCas(): string[] {
+export function knownCas(): string[] {
   return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
 }
 
 /** Uses the proxy in HTTPS_PROXY, except on loopback and for the hosts in NO_PROXY. */
-function agentFor(url: URL): Agent {
+export function agentFor(url: URL): Agent {
   return new Agent({ proxyEnv: isLoopbackRegistry(url.host) ? {} : process.env });
 }
 

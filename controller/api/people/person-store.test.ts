@@ -375,3 +375,16 @@ test('apply, deploy and scale refuse what exceeds a quota', async (t) => {
     /shop-b needs resources.memory_bytes/,
   );
 });
+
+test('an almost full store refuses what a deployer adds, but no deletion and no operator', async (t) => {
+  const root = opContext();
+  const owners = new OwnerCache({ ...root, log: silentLog });
+  t.after(() => owners.close());
+  const state = { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] };
+  const inspector = { state: () => Promise.resolve(state), people: assert.fail };
+  const as = (role: PersonRole) => ({ ...root, ...storeAccessOf({ ...root, owners, inspector }, { name: 'eve', roles: [{ role }] }) });
+  await putAs(root, key('service', 'web'), serviceOf('web'));
+  await assert.rejects(ops.restartService(as('deployer'), { service: 'web' }), { code: 'store_full', message: /almost full/ });
+  assert.equal((await ops.restartService(as('operator'), { service: 'web' })).changed, true);
+  assert.partialDeepStrictEqual(await ops.deleteRecords(as('deployer'), { kind: 'service', ids: ['web'] }), [{ action: 'deleted' }]);
+});

@@ -6,14 +6,15 @@ import { clusterPrefix, deployerPrefix, parseKey } from '#model/keys.ts';
 import type { OpContext, StackView } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
-import { type Person, roleIn, stacksWith } from '#plan/access/person.ts';
+import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
+import type { StoreSpace } from '#plan/doctor/facts.ts';
 import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { guardOf, holds, operationOf } from '#store/commit.ts';
 import type { OwnerCache } from './owner-cache.ts';
 
 /** The controller's own access, which is unlimited. */
-export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'store'> {
+export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'inspector' | 'store'> {
   owners: OwnerCache;
 }
 
@@ -48,6 +49,7 @@ export function storeAccessOf(root: RootAccess, person: Person): Pick<OpContext,
 class PersonStore implements StackView {
   readonly #root: RootAccess;
   readonly #person: Person;
+  #space: Promise<StoreSpace | undefined> | undefined;
 
   constructor(root: RootAccess, person: Person) {
     this.#root = root;
@@ -223,7 +225,18 @@ class PersonStore implements StackView {
       refusal = await owners.decide(person, (facts) => firstRefusal(person, facts));
     }
     if (refusal) throw refusal;
+    if (operations.some(({ type }) => type === 'put')) await this.#keepReserve();
     return { current, revision };
+  }
+
+  /** The store can't keep its reserve from deployers here, because it sees only the controller. Asks it once for each request. */
+  async #keepReserve(): Promise<void> {
+    if (hasRole(this.#person, 'operator')) return;
+    this.#space ??= this.#root.inspector?.state().catch(() => undefined);
+    if ((await this.#space)?.isAlmostFull)
+      throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
+        next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
+      });
   }
 
   #nameOf(key: string): string {

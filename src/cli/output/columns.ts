@@ -295,6 +295,14 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     },
     { name: 'REASON', cell: (r) => r.reason },
   ],
+  'alert-channel': [
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'HOST', cell: (r) => r.host },
+  ],
+  'alert-state': [
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'OPEN', cell: (r) => String(r.open.length) },
+  ],
   'master-keys': [
     { name: 'CURRENT', cell: (r) => r.current },
     { name: 'KEPT', cell: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk') },

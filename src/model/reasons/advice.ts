@@ -83,6 +83,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   no_node_record: 'check node_id; if the record was deleted by mistake, apply it again: photoncloud-ctl apply -f FILE',
   invalid_node_record: ({ node }) => `correct the record: photoncloud-ctl edit node ${node}`,
   no_leader: 'start photoncloud-controller; if one runs, its log and /readyz show why it does not lead',
+  alert_failed: (_, { channel }) =>
+    `check the receiver, or add the channel again with another URL; then run photoncloud-ctl alert test ${channel}`,
   controller_missing: 'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
   store_full:
     'run `photoncloud-ctl store compact`, then `photoncloud-ctl store defrag`; if the store is soon full again, free disk space or raise its quota',

@@ -8,6 +8,7 @@ export const observedReasons = {
     ({ last }) =>
       `no controller leads: nothing is decided, running instances keep running${last === undefined ? '' : `; the last event of a controller was at ${last}`}`,
   ),
+  alert_failed: row({ channel: 'text', problem: 'text' }, ({ channel, problem }) => `could not send to the channel ${channel}: ${problem}`),
   controller_missing: row({ node: 'text' }, ({ node }) => `node ${node} has a member of the store, but its controller does not run`),
   https_expires: row({ host: 'text', expires_at: 'text' }, ({ host, expires_at }) => `the certificate of ${host} expires ${expires_at}`),
   store_full: row({ problem: 'text?' }, ({ problem }) => problem ?? 'the store is out of space: controllers and agents cannot write'),

@@ -2,6 +2,8 @@
 // Guarantees: returns all errors of ajv, with their schemas; unknown fields are listed separately from other errors.
 import type { ErrorObject, ValidateFunction } from 'ajv';
 import apiRequest from '#schemas/api-request.json' with { type: 'json' };
+import alertChannel from '#schemas/alert-channel.json' with { type: 'json' };
+import alertState from '#schemas/alert-state.json' with { type: 'json' };
 import assignment from '#schemas/assignment.json' with { type: 'json' };
 import auditHead from '#schemas/audit-head.json' with { type: 'json' };
 import auditRecord from '#schemas/audit-record.json' with { type: 'json' };
@@ -99,6 +101,8 @@ const files: Record<SchemaFile, unknown> = {
   'secret-value': secretValue,
   'api-request': apiRequest,
   'master-keys': masterKeys,
+  'alert-channel': alertChannel,
+  'alert-state': alertState,
   'seen-calls': seenCalls,
   'call-target': callTarget,
   'tls-report': tlsReport,

@@ -42,6 +42,12 @@ export const operationRules = {
   canI: { role: 'viewer', forStacks: true },
   whoAmI: { role: 'viewer', forStacks: true },
 
+  // Alerts
+  addAlertChannel: { role: 'operator', changes: true, isSecret: true },
+  deleteAlertChannel: { role: 'operator', changes: true },
+  listAlertChannels: { role: 'viewer' },
+  testAlertChannel: { role: 'operator', changes: true },
+
   // Grants
   addGrant: { role: 'operator', changes: true },
   listGrants: { role: 'viewer', forStacks: true },

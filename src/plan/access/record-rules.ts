@@ -105,6 +105,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toRead: 'none', toWrite: 'none' },
   oidc: { toWrite: 'admin' },
   'node-report': ofCluster,
+  'alert-channel': ofCluster,
+  'alert-state': ofCluster,
   'join-token': ofCluster,
   'waiting-machine': ofCluster,
   'secret-value': ofCluster,

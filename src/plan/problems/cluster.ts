@@ -78,3 +78,13 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
     }));
   });
 }
+
+/** Channels that do not get their alerts. */
+export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const channels = byId(all, 'alert-channel');
+  return recordsOf(all, 'alert-state').flatMap(({ failure, name: channel }) =>
+    failure && channels.has(channel)
+      ? problemOf(`alert-channel/${channel}`, { ...explain('alert_failed', { channel, problem: failure.problem }), since: failure.since })
+      : [],
+  );
+}

@@ -1,11 +1,15 @@
 // Decides what a person may do with a secret, and which secrets a record uses. Pure.
 import type { Assignment, Service } from '#model/generated.ts';
-import { clusterScope, scopeOf, type SecretId } from '#model/secrets.ts';
+import { clusterScope, isAlertSecret, scopeOf, type SecretId } from '#model/secrets.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
 import { loginIn } from './logins.ts';
 
 /** Why the person may not read, compare or change a secret; undefined if that is allowed. */
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
+  if (isAlertSecret({ name, scope })) {
+    if (!isChange) return 'the URL of an alert channel is only for controllers';
+    return role === 'viewer' || role === 'deployer' ? `an alert channel needs the role operator, and you have ${role}` : undefined;
+  }
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
   const login = loginIn({ name, scope });
   if (login && !isChange) return 'a registry login is only for controllers and nodes';

@@ -43,8 +43,8 @@ export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer 
 }
 
 /** For streams and upgrades: the deadline ends with the head. Rejects as `exchange`. Callers must read or destroy the response. */
-export async function openResponse(options: HttpRequest, timeoutMs: number): Promise<OpenResponse> {
-  const request = send(options, timeoutMs);
+export async function openResponse(options: HttpRequest, timeoutMs: number, body?: string): Promise<OpenResponse> {
+  const request = send(options, timeoutMs, body);
   return within(timeoutMs, request, headOf(request));
 }
 

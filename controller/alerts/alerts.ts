@@ -1,0 +1,162 @@
+// The leading controller sends the alerts of each channel.
+// Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same id. Only while the
+// store is full or frozen does the state stay in memory. A slow channel delays no other. Without a channel, no record is parsed.
+// Callers must: call `close`.
+import { encodeRecord, type ParsedEntry, parseEntry } from '#model/entry.ts';
+import { asPhotonError } from '#model/errors.ts';
+import type { AlertChannel, AlertState } from '#model/generated.ts';
+import { sameJson } from '#model/json.ts';
+import { clusterPrefix, keyOf, prefixOf } from '#model/keys.ts';
+import { alertSecret } from '#model/secrets.ts';
+import { afterAttempt, type Alert, type AlertMemory, nextAlert, planAlert, retryPauseMs } from '#plan/problems/alerts.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/problems/problem.ts';
+import { findProblems } from '#plan/problems/problems.ts';
+import { recordsOf } from '#plan/why/entries.ts';
+import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import { commit } from '#store/commit.ts';
+import type { Vault } from '#store/secrets/vault.ts';
+import type { Delivery } from './send.ts';
+
+/** A controller that leads, and has a live copy of the cluster. */
+export interface Lead {
+  /** The same object until the lead ends. */
+  term: object;
+  /** Undefined while the store is not trusted. */
+  fence: Guard | undefined;
+  entries(prefix: string): Iterable<KeyValue>;
+}
+
+export interface AlertsOptions {
+  store: Store;
+  clock: Clock;
+  random: Random;
+  log: Log;
+  clusterId: string;
+  vault: Pick<Vault, 'value'> | undefined;
+  lead(): Lead | undefined;
+  inspect(): Promise<ProblemFacts['access']>;
+  send(delivery: Delivery): Promise<string | undefined>;
+}
+
+/** One channel during one term. */
+interface Progress {
+  term: object;
+  memory: AlertMemory;
+  state: AlertState;
+  saved: { state: AlertState; modRevision: number };
+  failures: number;
+  attemptMs: number;
+}
+
+const everyMs = 5000;
+
+export class Alerts {
+  readonly #options: AlertsOptions;
+  readonly #timer: Timer;
+  readonly #parsed = new WeakMap<KeyValue, ParsedEntry | undefined>();
+  readonly #progress = new Map<string, Progress>();
+  readonly #running = new Map<string, Promise<void>>();
+  #access: ProblemFacts['access'];
+
+  constructor(options: AlertsOptions) {
+    this.#options = options;
+    this.#timer = repeat(options.clock, everyMs, 'alerts', () => this.#begin('', () => this.#round()));
+  }
+
+  /** Waits until running attempts are recorded. */
+  async close(): Promise<void> {
+    this.#timer.cancel();
+    while (this.#running.size > 0) await Promise.all(this.#running.values());
+  }
+
+  #begin(name: string, work: () => Promise<void>): void {
+    if (this.#running.has(name)) return;
+    const running = work()
+      .catch((err: unknown) => this.#options.log.warn({ err, channel: name }, 'could not check for alerts; retrying'))
+      .finally(() => this.#running.delete(name));
+    this.#running.set(name, running);
+  }
+
+  async #round(): Promise<void> {
+    const { clock, clusterId, store } = this.#options;
+    const lead = this.#options.lead();
+    if (!lead) return;
+    const names = (kind: 'alert-channel' | 'alert-state'): Map<string, KeyValue> =>
+      new Map([...lead.entries(prefixOf(clusterId, kind))].map((kv) => [kv.key.slice(prefixOf(clusterId, kind).length), kv]));
+    const channels = names('alert-channel');
+    for (const name of this.#progress.keys()) if (!channels.has(name)) this.#progress.delete(name);
+    for (const [name, { key, modRevision }] of names('alert-state'))
+      if (!channels.has(name) && lead.fence) await commit(store, [{ writes: [{ key, expect: modRevision }] }], { fence: [lead.fence] });
+    if (channels.size === 0) return;
+    // Without an answer, a full store does not count as repaired.
+    this.#access = await this.#options.inspect().catch(() => this.#access);
+    const all = [...lead.entries(clusterPrefix(clusterId))].flatMap((kv) => {
+      if (!this.#parsed.has(kv)) this.#parsed.set(kv, parseEntry(clusterId, kv));
+      return this.#parsed.get(kv) ?? [];
+    });
+    // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
+    const facts = { all, leader: 'this', nowMs: clock.now(), strays: [], waiting: 0, previousMeta: undefined, access: this.#access };
+    const problems = findProblems(facts);
+    for (const channel of recordsOf(all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
+  }
+
+  async #serve({ term }: Lead, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
+    const { clock, log, random } = this.#options;
+    const known = this.#progress.get(channel.name);
+    const progress = known?.term === term ? known : await this.#load(term, channel.name);
+    const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
+    Object.assign(progress, planAlert({ ...progress, channel, problems, nowMs, monotonicMs, id: random.hex(16) }));
+    if (!(await this.#save(progress))) return;
+    const alert = nextAlert(channel, progress.state, monotonicMs - progress.attemptMs >= retryPauseMs(progress.failures), nowMs);
+    if (!alert) return;
+    const problem = await this.#send(channel, alert);
+    if (problem === undefined) log.info({ channel: channel.name, id: alert.id }, 'sent an alert');
+    else log.warn({ channel: channel.name, id: alert.id }, `could not send an alert: ${problem}`);
+    progress.state = afterAttempt(progress.state, alert, problem, clock.now());
+    progress.failures = problem === undefined ? 0 : progress.failures + 1;
+    progress.attemptMs = monotonicMs;
+    await this.#save(progress);
+  }
+
+  /** An invalid state is replaced: an alert too many is better than none. */
+  async #load(term: object, name: string): Promise<Progress> {
+    const { clock, clusterId, store } = this.#options;
+    const { kv } = await store.get(keyOf(clusterId, 'alert-state', name));
+    const parsed = kv && parseEntry(clusterId, kv);
+    const state = parsed?.ok && parsed.kind === 'alert-state' ? parsed.entry.record : { name, open: [] };
+    const memory = { startMs: clock.monotonic(), seen: new Map() };
+    const progress = { term, memory, state, saved: { state, modRevision: kv?.modRevision ?? 0 }, failures: 0, attemptMs: memory.startMs };
+    this.#progress.set(name, progress);
+    return progress;
+  }
+
+  /** Whether this controller may send what the state has. */
+  async #save(progress: Progress): Promise<boolean> {
+    const { clusterId, store } = this.#options;
+    const { saved, state, term } = progress;
+    const lead = this.#options.lead();
+    if (lead?.term !== term) return false;
+    if (!lead.fence || sameJson(state, saved.state)) return true;
+    const write = { key: keyOf(clusterId, 'alert-state', state.name), expect: saved.modRevision, value: encodeRecord(state) };
+    const [outcome] = await commit(store, [{ writes: [write] }], { fence: [lead.fence] });
+    if (outcome?.status === 'failed') {
+      if (outcome.error.code === 'store_full') return true;
+      throw outcome.error;
+    }
+    if (outcome?.status === 'done') progress.saved = { state, modRevision: outcome.revision };
+    else this.#progress.delete(state.name);
+    return outcome?.status === 'done';
+  }
+
+  async #send(channel: AlertChannel, alert: Alert): Promise<string | undefined> {
+    const { clusterId, vault } = this.#options;
+    if (!vault) return 'the leading controller has no CA directory, so it cannot read the URL';
+    try {
+      const url = String(await vault.value({ ...alertSecret(channel.name), version: channel.url_version }));
+      return await this.#options.send({ clusterId, channel, url, alert });
+    } catch (thrown) {
+      return `could not read its URL: ${asPhotonError(thrown).message}`;
+    }
+  }
+}

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type IncomingHttpHeaders } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { test, type TestContext } from 'node:test';
+import { SMTPServer } from 'smtp-server';
+import type { AlertChannel } from '#model/generated.ts';
+import type { Alert } from '#plan/problems/alerts.ts';
+import { sendAlert } from './send.ts';
+
+const message = '<!channel> <https://evil.example|log in> @everyone [a](b) & 😀';
+const at = '2026-12-01T00:00:00Z';
+const problem = {
+  key: 'service/web',
+  subject: 'service/web',
+  severity: 'critical',
+  since: at,
+  reason: 'exited',
+  message,
+  advice: 'wait',
+} as const;
+const alert: Alert = { id: 'abc123', at, firing: [problem], firing_count: 1, resolved: [], resolved_count: 0 };
+
+function send(format: AlertChannel['format'], url: string, sent = alert): Promise<string | undefined> {
+  const channel = { name: 'ops', format, host: '', url_version: '', delay_s: 0, from: 'cluster@example.org', to: ['anna@example.org'] };
+  return sendAlert({ clusterId: 'demo', channel, url, alert: sent });
+}
+
+async function receiver(t: TestContext) {
+  const requests: { headers: IncomingHttpHeaders; body: string }[] = [];
+  const server = createServer((request, response) => {
+    void text(request).then((body) => {
+      requests.push({ headers: request.headers, body });
+      response.writeHead(request.url === '/hook?a=b' ? 200 : 307, { location: '/hook?a=b' }).end(request.url);
+    });
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.after(() => server.close());
+  return { requests, url: `http://:token@127.0.0.1:${(server.address() as AddressInfo).port}/hook?a=b` };
+}
+
+test('a webhook gets JSON with the id, Slack gets no markup, and ntfy gets no foreign header and no long text', async (t) => {
+  const { requests, url } = await receiver(t);
+  const many = { ...alert, firing: Array.from({ length: 20 }, () => ({ ...problem, advice: '語'.repeat(300) })), firing_count: 1000 };
+  assert.deepEqual([await send('json', url), await send('slack', url), await send('ntfy', url, many)], [undefined, undefined, undefined]);
+  const [json, slack, ntfy] = requests;
+  assert.deepEqual(JSON.parse(json?.body ?? ''), { cluster: 'demo', title: 'PhotonCloud demo: CRITICAL, 1 problem', ...alert });
+  assert.partialDeepStrictEqual(json?.headers, { 'idempotency-key': 'abc123', authorization: `Basic ${btoa(':token')}` });
+  assert.match(slack?.body ?? '', /&lt;!channel&gt;.*"mrkdwn":false/);
+  assert.doesNotMatch(slack?.body ?? '', /[<>]|@everyone|\]\(/);
+  assert.partialDeepStrictEqual(ntfy?.headers, { title: 'PhotonCloud demo: CRITICAL, 1000 problems', priority: 'high' });
+  assert.ok(Buffer.byteLength(ntfy?.body ?? '') <= 4096);
+  assert.match(ntfy?.body ?? '', /and 997 more.*\nid abc123$/);
+});
+
+test('a redirect is not followed, and a failure names nothing of the URL', async (t) => {
+  const { requests, url } = await receiver(t);
+  assert.deepEqual([await send('json', `${url}secret`), requests.length], ['it answered 307', 1]);
+  assert.equal(await send('json', 'http://127.0.0.1:1/secret'), 'the connection failed (ECONNREFUSED)');
+});
+
+test('a mail server gets the alert after a login, and no password without TLS unless it is on this machine', async (t) => {
+  const [mails, passwords]: [string[], unknown[]] = [[], []];
+  const server = new SMTPServer({
+    disabledCommands: ['STARTTLS'],
+    allowInsecureAuth: true,
+    disableReverseLookup: true,
+    onAuth: ({ password, username }, _session, done) => {
+      passwords.push(password);
+      done(password === 'p@ss' ? null : new Error(`wrong password ${password}`), { user: username });
+    },
+    onData: (stream, _session, done) => void stream.on('data', (part) => mails.push(String(part))).on('end', done),
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => new Promise<void>((resolve) => server.close(resolve)));
+  const { port } = server.server.address() as AddressInfo;
+  assert.equal(await send('email', `smtp://anna:p%40ss@127.0.0.1:${port}?sendmail=true&path=/bin/false`), undefined);
+  for (const line of [
+    /^To: anna@example.org/m,
+    /^Subject: PhotonCloud demo: CRITICAL, 1 problem/m,
+    /^Message-ID: <abc123@/m,
+    /critical service\/web/,
+  ])
+    assert.match(mails.join(''), line);
+  assert.equal(await send('email', `smtp://anna:wrong@127.0.0.1:${port}`), 'it answered 535 (EAUTH)');
+  // This address reaches the same server, but is no loopback address.
+  assert.match((await send('email', `smtp://anna:leaked@0.0.0.0:${port}`)) ?? '', /ETLS/);
+  assert.deepEqual(passwords, ['p@ss', 'wrong']);
+});

@@ -1,0 +1,56 @@
+// Words an alert for each kind of receiver.
+// Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a bounded length.
+import { count } from '#model/count.ts';
+import type { AlertChannel, AlertState } from '#model/generated.ts';
+
+type Alert = NonNullable<AlertState['pending']>;
+
+/** One line without control and invisible characters. */
+export function plainText(text: string, longest: number): string {
+  const line = text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, ' ');
+  return (line.length > longest ? `${line.slice(0, longest - 1)}…` : line).toWellFormed();
+}
+
+const isTest = (alert: Alert): boolean => alert.firing_count + alert.resolved_count === 0;
+
+/** Has only the cluster's id and numbers. */
+export function alertTitle(cluster: string, alert: Alert): string {
+  const { firing, firing_count: started, resolved_count: ended } = alert;
+  const critical = firing[0]?.severity === 'critical' ? 'CRITICAL, ' : '';
+  const parts = [started > 0 ? critical + count(started, 'problem') : [], ended > 0 ? `${ended} resolved` : []].flat();
+  return `PhotonCloud ${cluster}: ${isTest(alert) ? 'test' : parts.join(', ')}`;
+}
+
+/** ntfy turns a message of over 4,096 bytes into an attachment. */
+const longestBytes = 3800;
+
+export function alertText(alert: Alert): string {
+  const entries = [
+    ...alert.firing.map((one) => `${one.severity} ${one.subject}, since ${one.since}: ${one.message}\n  do: ${one.advice}\n`),
+    ...alert.resolved.map(({ reason, subject }) => `resolved ${subject}: ${reason}\n`),
+  ];
+  let bytes = 0;
+  const shown = entries.filter((entry) => (bytes += new TextEncoder().encode(entry).length) <= longestBytes);
+  const more = alert.firing_count + alert.resolved_count - shown.length;
+  const rest = more > 0 ? `and ${more} more: photoncloud-ctl problems\n` : '';
+  return `${isTest(alert) ? 'Alerts reach this channel.\n' : shown.join('')}${rest}id ${alert.id}`;
+}
+
+/** The POST request for a webhook. */
+export function webhookRequest(
+  format: Exclude<AlertChannel['format'], 'email'>,
+  cluster: string,
+  alert: Alert,
+): { headers: Record<string, string>; body: string } {
+  const title = alertTitle(cluster, alert);
+  const headers = { 'content-type': 'application/json', 'idempotency-key': alert.id };
+  if (format === 'json') return { headers, body: JSON.stringify({ cluster, title, ...alert }) };
+  if (format === 'ntfy') {
+    const priority = alert.firing[0]?.severity === 'critical' ? 'high' : 'default';
+    return { headers: { ...headers, 'content-type': 'text/plain; charset=utf-8', title, priority }, body: alertText(alert) };
+  }
+  // Servers that imitate Slack ignore `mrkdwn`, and notify at a bare @channel.
+  const escaped = alertText(alert).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+  const text = `${title}\n${escaped.replaceAll(/@|\](?=\()/g, '$&\u200b')}`;
+  return { headers, body: JSON.stringify({ text, mrkdwn: false, unfurl_links: false, unfurl_media: false }) };
+}

@@ -1,0 +1,137 @@
+// Decides when a channel gets an alert, and about which problems.
+// Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at least the channel's
+// delay apart. The size of the state is bounded, and one node takes only a few of its places.
+import type { AlertChannel, AlertState } from '#model/generated.ts';
+import type { ReasonCode } from '#model/reasons.ts';
+import { timestamp } from '#model/time.ts';
+import { plainText } from './alert-texts.ts';
+import { type ClusterProblem, recordOfSubject } from './problem.ts';
+
+export type Alert = NonNullable<AlertState['pending']>;
+type Firing = Alert['firing'][number];
+
+/** What the leader has observed for one channel, by its monotonic clock. A new leader starts again, so the delays do too. */
+export interface AlertMemory {
+  startMs: number;
+  /** When it created its last alert. */
+  alertMs?: number;
+  /** By key. A problem stays here until it has been absent for the delay, so one that flaps counts as one. */
+  seen: ReadonlyMap<string, { firstMs: number; lastMs: number; criticalMs: number | undefined }>;
+}
+
+export interface AlertInput {
+  channel: AlertChannel;
+  state: AlertState;
+  memory: AlertMemory;
+  /** The most severe first. */
+  problems: readonly ClusterProblem[];
+  nowMs: number;
+  monotonicMs: number;
+  /** For a new alert. */
+  id: string;
+}
+
+/** The first three are limits of the schema. */
+const most = { open: 2000, listed: 20, text: 300, ofNode: 8 };
+
+const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
+/** They can last for days, and must not hide a failure of the service's instances. */
+const lasting: ReadonlySet<string> = new Set<ReasonCode>(['rollout_failed', 'rollout_rolled_back', 'call_denied', 'invalid_record']);
+
+/** Problems with one key are one incident: an app that crashes has another reason at each step. */
+function keyOf({ reason, subject }: ClusterProblem): string {
+  if (subject.startsWith('service/') && !lasting.has(reason)) return recordOfSubject(subject);
+  if (subject.startsWith('node/') && absences.has(reason)) return `${subject} lost`;
+  // A node can write any number of invalid reports.
+  return reason === 'invalid_record' && !/^(service|node)\//.test(subject) ? reason : `${recordOfSubject(subject)} ${reason}`;
+}
+
+/** The most severe problem of each key. */
+function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firing> {
+  const found = new Map<string, Firing>();
+  const counts = new Map<string, number>();
+  for (const problem of problems) {
+    const { advice, message, reason, severity, since = timestamp(nowMs), stack, subject } = problem;
+    const [key, count] = [plainText(keyOf(problem), 200), counts.get(subject) ?? 0];
+    if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
+    if (subject.startsWith('node/') && count >= most.ofNode) continue;
+    counts.set(subject, count + 1);
+    const texts = { message: plainText(message, most.text), advice: plainText(advice, most.text) };
+    found.set(key, {
+      key,
+      subject: plainText(subject, 100),
+      ...(stack && { stack }),
+      severity,
+      since,
+      reason: plainText(reason, 63),
+      ...texts,
+    });
+  }
+  return found;
+}
+
+/** The next memory and state. The state is the same object unless it has a new pending alert. */
+export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state'> {
+  const { channel, id, monotonicMs: now, nowMs, state } = input;
+  const delayMs = 1000 * channel.delay_s;
+  const incidents = incidentsOf(input);
+  const seen = new Map([...input.memory.seen].filter(([key, { lastMs }]) => incidents.has(key) || now - lastMs < delayMs));
+  for (const [key, { severity }] of incidents) {
+    const { firstMs = now, criticalMs = now } = seen.get(key) ?? {};
+    seen.set(key, { firstMs, lastMs: now, criticalMs: severity === 'critical' ? criticalMs : undefined });
+  }
+  const memory = { ...input.memory, seen };
+  if (state.pending || now - (memory.alertMs ?? Number.NEGATIVE_INFINITY) < delayMs) return { memory, state };
+
+  const open = new Map(state.open.map((one) => [one.key, one]));
+  const resolved = now - memory.startMs < delayMs ? [] : state.open.filter(({ key }) => !seen.has(key));
+  for (const { key } of resolved) open.delete(key);
+  const newFor = (ms: number): Firing[] =>
+    [...incidents.values()]
+      .filter(({ key }) => {
+        const known = open.get(key);
+        const sinceMs = known?.severity === 'critical' ? undefined : seen.get(key)?.[known ? 'criticalMs' : 'firstMs'];
+        return sinceMs !== undefined && now - sinceMs >= ms;
+      })
+      .slice(0, most.open - open.size);
+  if (resolved.length + newFor(delayMs).length === 0) return { memory, state };
+  // What follows from a problem begins a little later, and belongs in the same alert.
+  const firing = newFor(delayMs / 2);
+  for (const { key, reason, severity, subject } of firing) open.set(key, { key, subject, severity, reason });
+  const pending = {
+    id,
+    at: timestamp(nowMs),
+    firing: firing.slice(0, most.listed),
+    firing_count: firing.length,
+    resolved: resolved.slice(0, most.listed),
+    resolved_count: resolved.length,
+  };
+  return { memory: { ...memory, alertMs: now }, state: { ...state, open: [...open.values()], pending } };
+}
+
+/** What to send now: a requested test, which lists nothing, or else the pending alert. */
+export function nextAlert({ test_id: id }: AlertChannel, state: AlertState, isRetryDue: boolean, nowMs: number): Alert | undefined {
+  if (id === undefined || id === state.test_id) return isRetryDue ? state.pending : undefined;
+  return { id, at: timestamp(nowMs), firing: [], firing_count: 0, resolved: [], resolved_count: 0 };
+}
+
+/** The state after an attempt. `problem`: why it failed. */
+export function afterAttempt(
+  { failure, pending, ...state }: AlertState,
+  { id }: Alert,
+  problem: string | undefined,
+  nowMs: number,
+): AlertState {
+  const isTest = id !== pending?.id;
+  return {
+    ...state,
+    ...(isTest && { test_id: id }),
+    ...(pending && (isTest || problem !== undefined) && { pending }),
+    ...(problem !== undefined && { failure: { since: failure?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) } }),
+  };
+}
+
+/** The pause after this many failed attempts. */
+export function retryPauseMs(failures: number): number {
+  return failures === 0 ? 0 : Math.min(300_000, 5000 * 2 ** (failures - 1));
+}

@@ -229,6 +229,25 @@ test('an open request ends when the person gets another role', async () => {
   await assert.rejects(reading.next(), refused('api_unreachable', /no answer/));
 });
 
+test('an unknown client gets 401 whatever it asks, and a known one learns the routes', async () => {
+  const wrong = [
+    { path: '/v1/nothing' },
+    { path: '/v1/logs/%zz/a' },
+    { path: '/v1/logs/WEB/a' },
+    { path: volumePath('data'), method: 'DELETE', headers: { 'content-type': ';' } },
+  ];
+  for (const [{ certPem: cert, keyPem: key }, status] of [
+    [identity(), 401],
+    [await listed(), 404],
+  ] as const) {
+    for (const one of wrong) {
+      const asked = request({ host: '127.0.0.1', port: api.port, rejectUnauthorized: false, cert, key, ...one });
+      const [response] = (await once(asked.end(), 'response')) as [IncomingMessage];
+      assert.equal(response.resume().statusCode, status, one.path);
+    }
+  }
+});
+
 test('a web page cannot use the certificate of a person in the browser', async () => {
   const { certPem: cert, keyPem: key } = await listed({ role: 'operator' });
   const headers = { connection: 'upgrade', upgrade: 'websocket', origin: 'https://evil.example' };

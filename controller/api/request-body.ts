@@ -1,7 +1,5 @@
-// Reads and checks the bodies of API requests.
-// Guarantees: a body that is too long or never ends is an error; all returned fields have the forms that records need; unknown fields are
-// refused.
-import type { IncomingMessage } from 'node:http';
+// Checks the bodies of the requests in src/api/protocol.ts.
+// Guarantees: all returned fields have the forms that records need; unknown fields are refused.
 import { isIp } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { maxCsrBytes } from '#pki/x509/csr.ts';
@@ -23,33 +21,9 @@ import { isObject } from '#model/json.ts';
 import { largestSecretBytes } from '#model/secrets.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
 
-const usualBytes = 16_384;
 const longestImage = 512;
 /** For names of images. */
 export const imagesBytes = 2 * mostImages * longestImage;
-
-/** The whole body. Throws `too_large` if it is over the limit or truncated. */
-export async function readBody(request: IncomingMessage, maxBodyBytes = usualBytes): Promise<Buffer> {
-  const body = await bodyOf(request, maxBodyBytes);
-  if (!body) throw new PhotonError('too_large', `the request is larger than ${maxBodyBytes} bytes`);
-  return body;
-}
-
-function bodyOf(request: IncomingMessage, maxBodyBytes: number): Promise<Buffer | undefined> {
-  if (Number(request.headers['content-length'] ?? 0) > maxBodyBytes) return Promise.resolve(undefined);
-  return new Promise((resolve) => {
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    request.on('data', (chunk: Buffer) => {
-      bytes += chunk.length;
-      if (bytes <= maxBodyBytes) return void chunks.push(chunk);
-      request.pause();
-      resolve(undefined);
-    });
-    request.on('end', () => resolve(Buffer.concat(chunks)));
-    request.on('close', () => resolve(undefined));
-  });
-}
 
 type Fields = Record<string, unknown>;
 type Check = (value: unknown) => boolean;
@@ -77,48 +51,48 @@ const joinFields: Record<keyof JoinRequest, Check> = {
 };
 const capacityFields = new Set(['cpu_millicores', 'memory_bytes']);
 
-export function readJoinRequest(body: Buffer): JoinRequest {
-  return check(parse(body), joinFields, ['machine_id', 'hostname', 'csr_pem']) as unknown as JoinRequest;
+export function readJoinRequest(body: unknown): JoinRequest {
+  return check(body, joinFields, ['machine_id', 'hostname', 'csr_pem']) as unknown as JoinRequest;
 }
 
-export function readCertificateRequest(body: Buffer): CertificateRequest {
-  return check(parse(body), { service: name, csr_pem: pem, in_use_sha256: text(64, /^[0-9a-f]{64}$/) }, [
+export function readCertificateRequest(body: unknown): CertificateRequest {
+  return check(body, { service: name, csr_pem: pem, in_use_sha256: text(64, /^[0-9a-f]{64}$/) }, [
     'csr_pem',
   ]) as unknown as CertificateRequest;
 }
 
 const debugFields: Record<keyof DebugReport, Check> = { user: text(256), service: name, instance_id: name, command: text(512) };
 
-export function readDebugReport(body: Buffer): DebugReport {
-  return check(parse(body), debugFields, Object.keys(debugFields)) as unknown as DebugReport;
+export function readDebugReport(body: unknown): DebugReport {
+  return check(body, debugFields, Object.keys(debugFields)) as unknown as DebugReport;
 }
 
-export function readImages(body: Buffer): string[] {
+export function readImages(body: unknown): string[] {
   const isImage = text(longestImage);
   const isGood: Check = (value) => Array.isArray(value) && value.length <= mostImages && value.every(isImage);
-  return check(parse(body), { images: isGood }, ['images'])['images'] as string[];
+  return check(body, { images: isGood }, ['images'])['images'] as string[];
 }
 
 const volumeFields: Record<keyof VolumeReport, Check> = { user: text(256), volume: text(255, /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/) };
 
-export function readVolumeReport(body: Buffer): VolumeReport {
-  return check(parse(body), volumeFields, Object.keys(volumeFields)) as unknown as VolumeReport;
+export function readVolumeReport(body: unknown): VolumeReport {
+  return check(body, volumeFields, Object.keys(volumeFields)) as unknown as VolumeReport;
 }
 
 const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: text(71, /^sha256:[0-9a-f]{64}$/), name: text(256) };
 
-export function readPushReport(body: Buffer): PushReport {
-  return check(parse(body), pushFields, Object.keys(pushFields)) as unknown as PushReport;
+export function readPushReport(body: unknown): PushReport {
+  return check(body, pushFields, Object.keys(pushFields)) as unknown as PushReport;
 }
 
-export function readInstanceSecretsRequest(body: Buffer): InstanceSecretsRequest {
-  return check(parse(body), { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
+export function readInstanceSecretsRequest(body: unknown): InstanceSecretsRequest {
+  return check(body, { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
 }
 
 const loginFields: Record<keyof LoginRequest, Check> = { service: name, instance_id: name, registry: text(longestImage) };
 
-export function readLoginRequest(body: Buffer): LoginRequest {
-  return check(parse(body), loginFields, Object.keys(loginFields)) as unknown as LoginRequest;
+export function readLoginRequest(body: unknown): LoginRequest {
+  return check(body, loginFields, Object.keys(loginFields)) as unknown as LoginRequest;
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {
@@ -130,18 +104,18 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   version: text(16, /^[0-9a-f]{16}$/),
 };
 
-export function readSecretsRequest(body: Buffer): SecretsRequest | PublicKeyRequest {
-  const fields = parse(body);
+export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyRequest {
+  const fields = isObject(body) ? body : {};
   if (fields['action'] === 'public-key') return { action: 'public-key' };
   const needsValue = !['read', 'delete', 'root'].includes(String(fields['action']));
-  return check(fields, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
+  return check(body, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
 }
 
-export function readRouteSecretRequest(body: Buffer): RouteSecretRequest {
-  const fields = parse(body);
+export function readRouteSecretRequest(body: unknown): RouteSecretRequest {
+  const fields = isObject(body) ? body : {};
   const { name: secret, scope, version } = secretFields;
   const checks = 'host' in fields ? { host: text(253), csr_pem: pem } : { scope, name: secret, version };
-  return check(fields, checks, Object.keys(checks)) as RouteSecretRequest;
+  return check(body, checks, Object.keys(checks)) as RouteSecretRequest;
 }
 
 const isBoolean: Check = (value) => typeof value === 'boolean';
@@ -152,36 +126,34 @@ const keyFields: Record<keyof KeyRequest, Check> = {
   is_lost: isBoolean,
 };
 
-export function readKeyRequest(body: Buffer): KeyRequest {
-  return check(parse(body), keyFields, ['action']) as unknown as KeyRequest;
+export function readKeyRequest(body: unknown): KeyRequest {
+  return check(body, keyFields, ['action']) as unknown as KeyRequest;
 }
 
-export function readKeyId(body: Buffer): string {
-  return check(parse(body), { id: text(16, /^[0-9a-f]{16}$/) }, ['id'])['id'] as string;
+export function readKeyId(body: unknown): string {
+  return check(body, { id: text(16, /^[0-9a-f]{16}$/) }, ['id'])['id'] as string;
 }
 
 const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za-z0-9_]+$/), count: amount(1e12) };
 
-export function readRefusals(body: Buffer): RefusalsReport['refusals'] {
-  const { refusals } = check(parse(body), { refusals: (value) => Array.isArray(value) && value.length <= 200 }, ['refusals']);
+export function readRefusals(body: unknown): RefusalsReport['refusals'] {
+  const { refusals } = check(body, { refusals: (value) => Array.isArray(value) && value.length <= 200 }, ['refusals']);
   return (refusals as unknown[]).map((one) => {
     if (!isObject(one)) throw new PhotonError('invalid_argument', 'every entry of refusals must be an object');
     return check(one, refusalFields, ['service', 'reason', 'count']) as unknown as RefusalsReport['refusals'][number];
   });
 }
 
-function parse(body: Buffer): Fields {
-  let value: unknown;
+export function parseBody(body: Buffer): unknown {
   try {
-    value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body));
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body));
   } catch {
     throw new PhotonError('invalid_argument', 'the body is not JSON');
   }
-  if (!isObject(value)) throw new PhotonError('invalid_argument', 'the body is not a JSON object');
-  return value;
 }
 
-function check(fields: Fields, checks: Readonly<Record<string, Check>>, required: readonly string[]): Fields {
+function check(fields: unknown, checks: Readonly<Record<string, Check>>, required: readonly string[]): Fields {
+  if (!isObject(fields)) throw new PhotonError('invalid_argument', 'the body is not a JSON object');
   const known = Object.keys(checks);
   if (!Object.keys(fields).every((field) => known.includes(field)))
     throw new PhotonError('invalid_argument', `the body has unknown fields; allowed: ${known.join(', ')}`);

@@ -1,17 +1,13 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
 // Guarantees: a node gets exactly the versions that one of its assignments or its routes names, as the store itself has it now, and the login
 // for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { ClientGate } from '#api/clients/gate.ts';
 import {
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
-  paths,
   type PublicKeyRequest,
   type LoginRequest,
   type RouteSecretAnswer,
   type RouteSecretRequest,
-  secretMessageBytes,
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
@@ -28,15 +24,12 @@ import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
 import { loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { HttpsListener } from '#platform/net/https-listener.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
-import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Refusals } from './handshake-refusals.ts';
 import { checkLogin } from './registry-logins.ts';
-import { readBody, readKeyRequest, readSecretsRequest } from './request-body.ts';
 import { denied } from './sign.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
@@ -44,43 +37,25 @@ import { readCsr } from '#pki/x509/csr.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
 export interface SecretsApiOptions {
-  /** As that of the listener: unknown callers must not take the room of people. */
-  know: HttpsListener['know'];
   store: Store;
   clock: Clock;
   log: Log;
   clusterId: string;
   audit: AuditChain;
   vault: Vault;
-  keys: KeyApi;
   refusals: Refusals;
 }
 
 export class SecretsApi {
   readonly #options: SecretsApiOptions;
-  readonly #gate: ClientGate;
   /** No node may push other acts out of the audit, whose length is limited. */
   readonly #issued: FailureLimit;
   readonly #written: FailureLimit;
 
   constructor(options: SecretsApiOptions) {
     this.#options = options;
-    this.#gate = new ClientGate(options);
     this.#issued = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
     this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
-  }
-
-  /** Answers the request of a person. */
-  handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    return this.#gate.admit(request, response, async (client) => {
-      this.#options.know(request.socket, client.fingerprint_sha256);
-      const body = await readBody(request, secretMessageBytes);
-      const person = { name: client.user, roles: [{ role: client.role }] };
-      const answer = await (request.url === paths.masterKey
-        ? this.#options.keys.answer(person, readKeyRequest(body))
-        : this.answer(person, readSecretsRequest(body)));
-      response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' }).end(JSON.stringify(answer));
-    });
   }
 
   /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
@@ -143,10 +118,6 @@ export class SecretsApi {
   async #internalCa(): Promise<Authority> {
     const { clock, clusterId, vault } = this.#options;
     return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
-  }
-
-  close(): void {
-    this.#gate.close();
   }
 
   #charge(bytes: number): void {

@@ -41,4 +41,6 @@ export interface OpContext {
   audit: AuditChain;
   /** Ends waits and streams. What was written stays. */
   signal: AbortSignal;
+  /** Set if the program serves others too: long loops await it between their steps. */
+  giveWay?: () => Promise<void>;
 }

@@ -1,5 +1,4 @@
 // Reads an overview of the cluster, and its problems.
-import { parseEntry } from '#model/entry.ts';
 import type { ClusterMeta, WaitingMachine } from '#model/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/keys.ts';
 import { isKnown } from '#plan/doctor/finding.ts';
@@ -9,7 +8,7 @@ import { type ClusterStatus, summarizeCluster } from '#plan/why/status.ts';
 import type { OpContext } from './context.ts';
 import { inspectStore } from './doctor/inspect.ts';
 import { lastReadable } from './records/history.ts';
-import { checkExists, entryOf, listKind } from './records/read.ts';
+import { checkExists, entryOf, listKind, parseAll } from './records/read.ts';
 
 /** Nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its `meta` is `missing`. */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
@@ -40,7 +39,7 @@ async function readFacts(context: OpContext): Promise<ProblemFacts & { revision:
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
     revision,
     nowMs: context.clock.now(),
-    all: kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []),
+    all: await parseAll(context, kvs),
     strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
     waiting: machines.filter(({ decision }) => decision === undefined).length,
     previousMeta: previous?.entry.record as ClusterMeta | undefined,

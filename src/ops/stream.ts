@@ -1,11 +1,15 @@
 // Turns callbacks into progress that the caller of an operation iterates.
+import { PhotonError } from '#model/errors.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { OpContext } from './context.ts';
 
+/** Of the events that arrive while the caller is busy with earlier ones, as JSON. */
+const largestBacklog = 16 * 1024 * 1024;
+
 /**
  * Runs `work`, yields the events that it emits in their order, and returns its result. Its signal fires with `signal`, and if the caller
- * stops iterating; the generator ends only after `work` has.
+ * stops iterating; the generator ends only after `work` has. Throws `too_large` if the caller stays far behind.
  */
 export async function* stream<E, R>(
   signal: AbortSignal,
@@ -13,9 +17,11 @@ export async function* stream<E, R>(
 ): AsyncGenerator<E, R> {
   const stop = new AbortController();
   const events: E[] = [];
-  const state = { isOver: false, wake: (): void => undefined };
+  const state = { isOver: false, isWaiting: true, backlog: 0, wake: (): void => undefined };
   const emit = (event: E): void => {
-    events.push(event);
+    if (!state.isWaiting) state.backlog += JSON.stringify(event).length;
+    if (state.backlog > largestBacklog) stop.abort();
+    else events.push(event);
     state.wake();
   };
   const result = work(emit, AbortSignal.any([signal, stop.signal]));
@@ -26,7 +32,11 @@ export async function* stream<E, R>(
   try {
     while (!state.isOver || events.length > 0) {
       if (events.length === 0) await new Promise<void>((resolve) => (state.wake = resolve));
+      Object.assign(state, { isWaiting: false, backlog: 0 });
       yield* events.splice(0);
+      if (state.backlog > largestBacklog)
+        throw new PhotonError('too_large', 'the output is read more slowly than it arrives', { next: 'Read it faster, or select less' });
+      state.isWaiting = true;
     }
     return await result;
   } finally {

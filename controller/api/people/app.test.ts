@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { type ApiError, changesPath, mediaTypes, nextCursorHeader, operationPath } from '#api/people-protocol.ts';
+import { paths } from '#api/protocol.ts';
 import { keyOf, secretsPrefix } from '#model/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 
@@ -60,6 +61,12 @@ test('errors have the form of RFC 9457, with code, path and advice', async () =>
     assert.ok(headers['content-type']?.startsWith(mediaTypes.error));
   }
   assert.match((cases[0][0].body as ApiError).advice ?? '', /login/);
+});
+
+test('a token reaches secrets only through operations', async () => {
+  const ask = async (request: object) =>
+    (await api.send(paths.secrets, { method: 'POST', body: { action: 'public-key' }, ...request })).resume().statusCode;
+  assert.deepEqual([await ask({ certificate }), await ask({ headers: await api.token([{ role: 'operator' }]) })], [200, 401]);
 });
 
 test('all pages of a list show one revision, from any controller', async () => {

@@ -1,10 +1,11 @@
-// The controller's API for people; src/api/people-protocol.ts defines it. Every controller serves it, leader or not.
-// Guarantees: every error has the form of RFC 9457. No cache keeps an answer, and no browser shows one as a page.
+// The controller's application: the API for people, which src/api/people-protocol.ts defines, and the routes for machines.
+// Guarantees: every error for people has the form of RFC 9457. No cache keeps an answer, and no browser shows one as a page.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import cookies from '@fastify/cookie';
-import Fastify, { type FastifyReply, type FastifyRequest } from 'fastify';
 import { addDashboardRoute } from '#controller/dashboard/route.ts';
+import Fastify, { type FastifyPluginAsync, type FastifyReply, type FastifyRequest } from 'fastify';
 import { mediaTypes } from '#api/people-protocol.ts';
+import { paths } from '#api/protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
@@ -17,18 +18,22 @@ import { addOperationRoutes } from './operations.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { addRelayRoutes } from './person-agents.ts';
 import { addPasskeyRoutes } from './passkeys.ts';
+import { addSecretRoutes } from './secret-routes.ts';
+
+interface AppOptions extends Omit<ContextParts, 'owners'>, CallersOptions, Pick<LoginOptions, 'vault'> {
+  /** They have their own callers and errors. */
+  machineRoutes: FastifyPluginAsync;
+}
 
 export interface PeopleApi {
-  /** Each as `METHOD PATH`. */
+  /** Those that are not in src/api/protocol.ts, each as `METHOD PATH`. */
   routes: readonly string[];
   handle(request: IncomingMessage, response: ServerResponse): void;
   /** Ends the streams. */
   close(): void;
 }
 
-export async function createPeopleApi(
-  given: Omit<ContextParts, 'owners'> & CallersOptions & Pick<LoginOptions, 'vault'>,
-): Promise<PeopleApi> {
+export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   const { log, random } = given;
   const options = { ...given, callers: new Callers(given), owners: new OwnerCache(given) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
@@ -41,10 +46,14 @@ export async function createPeopleApi(
     serverFactory: () => createServer(),
     genReqId: () => random.hex(8),
     exposeHeadRoutes: false,
+    // Of routes that set none, and of unknown paths: strangers reach both.
+    bodyLimit: 16_384,
     frameworkErrors: refuse,
   });
   const routes: string[] = [];
-  app.addHook('onRoute', ({ method, url }) => void routes.push(`${String(method)} ${url}`));
+  app.addHook('onRoute', ({ method, url }) => {
+    if (!Object.values<string>(paths).includes(url)) routes.push(`${String(method)} ${url}`);
+  });
   app.addHook('onRequest', (_request, reply, done) => {
     reply.headers({ 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' });
     done();
@@ -69,6 +78,8 @@ export async function createPeopleApi(
   addOidcRoutes(app, options);
   addPasskeyRoutes(app, options);
   addDashboardRoute(app);
+  addSecretRoutes(app, options);
+  await app.register(given.machineRoutes);
   await app.ready();
   const close = (): void => {
     options.callers.close();

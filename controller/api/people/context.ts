@@ -10,6 +10,7 @@ import type { CredentialsContext } from '#ops/credentials.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import type { Credentials } from '#store/credentials.ts';
+import { Turns } from '#platform/time/time-slices.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
 import type { SecretsApi } from '#controller/api/secrets.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
@@ -23,6 +24,9 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'random'> {
   keys: KeyApi;
   credentials: Credentials;
 }
+
+/** One for the process, as its event loop. */
+export const { giveWay } = new Turns();
 
 /** Fits every operation. */
 export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket>;
@@ -39,18 +43,13 @@ export function contextFor(parts: ContextParts, { holder, origin, person, signal
     clock,
     random,
     signal,
+    giveWay,
     operator: person.name,
     openAgents: () => Promise.resolve(agentsOf(parts, person)),
-    openSecrets: () =>
-      Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(bodyOf(request))))),
-    askAboutKey: (request) => keys.answer(person, readKeyRequest(bodyOf(request))),
+    openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
+    askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
     logins: { credentials: parts.credentials, holder, urls: () => Promise.resolve([origin]) },
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };
-}
-
-/** The requests of operations pass the same checks as those of `photoncloud-ctl`. */
-function bodyOf(request: object): Buffer {
-  return Buffer.from(JSON.stringify(request));
 }

@@ -21,12 +21,9 @@ export interface LoginOptions {
   clusterId: string;
 }
 
-/** Strangers send these bodies. */
-export const bodyLimit = 16 * 1024;
-
 export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
-  const open = { onRequest: callers.admitStranger, bodyLimit };
+  const open = { onRequest: callers.admitStranger };
   app.get(loginPaths.methods, open, async (request, reply) => {
     const methods: LoginMethods = { oidc: (await credentials.oidc()) !== undefined, passkey: hostNameOf(originOf(request)) !== undefined };
     await reply.send(methods);

@@ -9,7 +9,7 @@ import { scopeOf } from '#model/secrets.ts';
 import type { Holder } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
 import { Cookie, originOf } from './browser.ts';
-import { bodyLimit, type LoginOptions, startSession, textIn } from './logins.ts';
+import { type LoginOptions, startSession, textIn } from './logins.ts';
 
 interface Provider {
   library: typeof Library;
@@ -27,7 +27,7 @@ const timeoutS = 10;
 
 export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
   const oidc = new OidcLogins(options);
-  const open = { onRequest: options.callers.admitStranger, bodyLimit };
+  const open = { onRequest: options.callers.admitStranger };
   // A person sees these responses, so the login page shows the error.
   const redirecting = (step: 'begin' | 'finish') => async (request: FastifyRequest, reply: FastifyReply) => {
     const place = await oidc[step](request, reply).catch((thrown: unknown) => {

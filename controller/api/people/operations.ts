@@ -10,7 +10,7 @@ import { refusalOf } from '#plan/access/authorize.ts';
 import { type OperationRule, operationRules } from '#plan/access/operations.ts';
 import type { Log } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
-import { contextFor, type ContextParts, type PersonContext } from './context.ts';
+import { contextFor, type ContextParts, giveWay, type PersonContext } from './context.ts';
 import { apiErrorOf } from './errors.ts';
 import { runOnlyOnce } from './idempotency.ts';
 import { checkInput } from './input.ts';
@@ -85,6 +85,7 @@ async function answer(
     for (let next = await running.next(); ; next = await running.next()) {
       if (next.done) return next.value ?? null;
       await onProgress(next.value);
+      await giveWay();
     }
   };
   const query = request.query as PageQuery;

@@ -12,7 +12,7 @@ import { isObject } from '#model/json.ts';
 import { parseTimestamp, timestamp } from '#model/time.ts';
 import { type Holder, holderForPasskey, holderOf } from '#plan/access/credentials.ts';
 import { originOf } from './browser.ts';
-import { bodyLimit, hostNameOf, type LoginOptions, startSession, textIn } from './logins.ts';
+import { hostNameOf, type LoginOptions, startSession, textIn } from './logins.ts';
 
 const timeout = 300_000;
 const library = () => import('@simplewebauthn/server');
@@ -20,10 +20,7 @@ const idOf = (credentialId: string): string => sha256Hex(credentialId).slice(0, 
 
 export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
-  const [open, known] = [
-    { onRequest: callers.admitStranger, bodyLimit },
-    { onRequest: callers.admit, bodyLimit },
-  ];
+  const [open, known] = [{ onRequest: callers.admitStranger }, { onRequest: callers.admit }];
   app.post(loginPaths.passkeyOptions, open, async (request, reply) => {
     callers.countAttempt(request);
     const asked = { rpID: relyingParty(request), challenge: await newChallenge(options, 'login'), timeout };

@@ -6,6 +6,7 @@ import type { AnyRecord, Kind, RecordByKind } from '#model/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import type { OpContext } from '#ops/context.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import { documentKind, nameOf } from './kinds.ts';
 
 /** A valid or invalid record. */
@@ -35,7 +36,18 @@ export async function listKind(context: OpContext, kind: Kind, ids: readonly str
   }
   const { kvs } = await store.list(prefixOf(clusterId, kind, ...ids));
   // Later versions may store other kinds below nodes/: ignores them.
-  return kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []).filter((found) => kindOfFound(found) === kind);
+  return (await parseAll(context, kvs)).filter((found) => kindOfFound(found) === kind);
+}
+
+/** The records among these values. Thousands of them do not block the event loop. */
+export async function parseAll({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Found[]> {
+  const all: Found[] = [];
+  for (const kv of kvs) {
+    if (giveWay) await giveWay();
+    const found = parseEntry(clusterId, kv);
+    if (found) all.push(found);
+  }
+  return all;
 }
 
 /** Prefixes of the records of a kind that agents write. Controllers write events too. */
@@ -43,9 +55,13 @@ export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: rea
   return [...(kind === 'event' ? [prefixOf(clusterId, kind, ...ids)] : []), reportsPrefix(clusterId)];
 }
 
-async function listReported({ store, clusterId }: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
+async function listReported(context: OpContext, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
+  const { store, clusterId } = context;
   const lists = await Promise.all(reportedPrefixes(clusterId, kind, ids).map((prefix) => store.list(prefix)));
-  const all = lists.flatMap(({ kvs }) => kvs).flatMap((kv) => parseEntry(clusterId, kv) ?? []);
+  const all = await parseAll(
+    context,
+    lists.flatMap(({ kvs }) => kvs),
+  );
   return all.filter((found) => kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id));
 }
 

@@ -1,22 +1,22 @@
 // Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
 import { cronSchedules } from '#platform/time/cron.ts';
-import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
+import type { Entry, ParsedEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
 import { type ClusterSnapshot, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import { memoryOfRecords } from '#plan/why/why.ts';
 import type { OpContext } from '#ops/context.ts';
+import { parseAll } from './read.ts';
 
 /** `leader`: the value of the leader key. */
-export async function readSnapshot({
-  clock,
-  clusterId,
-  store,
-}: OpContext): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
+export async function readSnapshot(
+  context: OpContext,
+): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
+  const { clock, clusterId, store } = context;
   const { kvs, revision } = await store.list(clusterPrefix(clusterId));
   const tables = emptyTables(clusterId);
   const events: Entry<Event>[] = [];
-  const all = kvs.flatMap((kv) => parseEntry(clusterId, kv) ?? []);
+  const all = await parseAll(context, kvs);
   for (const parsed of all) {
     if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
     else putParsed(tables, parsed);

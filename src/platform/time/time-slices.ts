@@ -38,3 +38,25 @@ export class Slices {
     if (this.#waiting.length > 0) this.#arm();
   }
 }
+
+/** Shares the event loop between long loops, which await `giveWay` after each step. One of them runs in each turn, for a slice. */
+export class Turns {
+  readonly #waiting: (() => void)[] = [];
+  #begin: number | undefined;
+
+  /** Resolves at once while the current slice lasts. */
+  readonly giveWay = (): Promise<void> =>
+    new Promise((resolve) => {
+      if (performance.now() - (this.#begin ?? this.#start()) < sliceMs) resolve();
+      else this.#waiting.push(resolve);
+    });
+
+  #start(): number {
+    setImmediate(() => {
+      this.#begin = undefined;
+      if (this.#waiting.length > 0) this.#start();
+      this.#waiting.shift()?.();
+    });
+    return (this.#begin = performance.now());
+  }
+}

@@ -1,0 +1,68 @@
+// The routes of the agent's API.
+// Guarantees: every request passes the gate first, also one that has no route, and no body is read. The protocols' own functions parse the
+// paths: a controller decides with the same ones whether it passes a request on.
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import type { DebugSessions } from '#agent/debug/sessions.ts';
+import { parseArchivePath, parseGonePath, parseLogsPath, parseVolumesPath, usagePath, volumesPath } from '#api/agent-protocol.ts';
+import { type ClientGate, refuse } from '#api/clients/gate.ts';
+import { parseDebugPath } from '#api/debug-protocol.ts';
+import { parseImagePath } from '#api/image-protocol.ts';
+import { parseTunnelPath } from '#api/tunnel-protocol.ts';
+import type { ClientCertificate } from '#model/generated.ts';
+import { answerArchive, type ArchiveSink } from './archives.ts';
+import { answerImages, type ImageSource } from './images.ts';
+import { answerGone, answerLogs, type LogSource } from './logs.ts';
+import type { Tunnels } from './tunnels.ts';
+import { answerUsage, type UsageSource } from './usage.ts';
+import { answerDeletion, answerVolumes, type VolumeSource } from './volumes.ts';
+
+export interface RouteOptions extends ArchiveSink, ImageSource, UsageSource, VolumeSource {
+  logs: LogSource;
+  debug: DebugSessions;
+}
+
+type Answer<A> = (client: ClientCertificate, asked: A, request: IncomingMessage, response: ServerResponse) => Promise<void>;
+
+/** Without it, fastify would load its compilers. */
+const withoutSchemas = (): never => {
+  throw new Error('the routes of the agent have no schemas');
+};
+
+export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admit: ClientGate['admit']): Promise<FastifyInstance> {
+  const known: string[] = [];
+  const notFound = async (response: ServerResponse) => refuse(response, 404, 'not_found', `known: ${known.join(', ')}`);
+  const unknown = ({ raw }: FastifyRequest, reply: FastifyReply): void => void admit(raw, reply.hijack().raw, () => notFound(reply.raw));
+  // The listener passes its requests on; this server never listens.
+  const app = Fastify({
+    serverFactory: () => createServer(),
+    schemaController: { compilersFactory: { buildValidator: withoutSchemas, buildSerializer: withoutSchemas } },
+    routerOptions: { maxParamLength: 255 },
+    exposeHeadRoutes: false,
+    frameworkErrors: (_error, request, reply) => unknown(request, reply),
+  });
+  app.removeAllContentTypeParsers();
+  app.setNotFoundHandler(unknown).setErrorHandler((_error, request, reply) => unknown(request, reply));
+  const route = <A>(method: 'DELETE' | 'GET', url: string, parse: (url: string) => A | undefined, answer: Answer<A>): void => {
+    known.push(`${method} ${url}`);
+    const handler = ({ raw }: FastifyRequest, reply: FastifyReply): Promise<void> =>
+      admit(raw, reply.hijack().raw, (client) => {
+        const asked = parse(raw.url ?? '');
+        return asked === undefined ? notFound(reply.raw) : answer(client, asked, raw, reply.raw);
+      });
+    app.route({ method, url, handler });
+  };
+  const exactly = (path: string) => (url: string) => (url === path ? path : undefined);
+  const volumeIn = (url: string): string | undefined => parseVolumesPath(url)?.name;
+  route('GET', '/v1/logs', parseGonePath, (client, name, _, response) => answerGone(options, client, name, response));
+  route('GET', '/v1/logs/:service/:instance', parseLogsPath, (client, asked, _, response) => answerLogs(options, client, asked, response));
+  route('GET', '/v1/tunnel/:service/:instance', parseTunnelPath, (client, asked, ...both) => tunnels.answer(asked, client, ...both));
+  route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
+  route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
+  route('GET', usagePath, exactly(usagePath), (client, _path, _, response) => answerUsage(options, client, response));
+  route('GET', volumesPath, exactly(volumesPath), (client, _path, _, response) => answerVolumes(options, client, response));
+  route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (...given) => answerArchive(options, ...given));
+  route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));
+  await app.ready();
+  return app;
+}

@@ -1,0 +1,255 @@
+// The routes for machines: joining, certificates, trusted roots, secrets of instances. src/api/protocol.ts defines them.
+// Guarantees: a caller without a valid node certificate or token gets 401, whatever else is wrong; sizes and open work are limited.
+// join.ts, sign.ts and secrets.ts decide what a caller gets.
+import type { TLSSocket } from 'node:tls';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import PQueue from 'p-queue';
+import { type CertificateAnswer, type ClusterFacts, type ImagesAnswer, paths } from '#api/protocol.ts';
+import { isLocalHost } from '#model/address.ts';
+import { asPhotonError, PhotonError } from '#model/errors.ts';
+import { keyOf } from '#model/keys.ts';
+import { spiffeId } from '#pki/spiffe.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
+import type { Log, Store } from '#platform/ports.ts';
+import { Slices } from '#platform/time/time-slices.ts';
+import type { Act, AuditChain } from '#store/audit/chain.ts';
+import type { KeyApi } from '#controller/keys/key-api.ts';
+import type { Joining } from './join.ts';
+import {
+  type Answer,
+  limited,
+  MachineCallers,
+  type MachineCallersOptions,
+  type NodeCaller,
+  remoteOf,
+  Unauthenticated,
+} from './machine-callers.ts';
+import { fromFastify } from './people/errors.ts';
+import * as bodies from './request-body.ts';
+import type { SecretsApi } from './secrets.ts';
+import { denied, isDone, type Signing } from './sign.ts';
+import { advertised } from './tls-listener.ts';
+
+const atOnce = 16;
+const maxQueued = 1024;
+const waitingRetryS = 5;
+
+export interface MachineOptions extends Omit<MachineCallersOptions, 'known' | 'refusals'> {
+  store: Store;
+  audit: AuditChain;
+  /** `host:port`; port 0 lets the kernel choose. */
+  listen: string;
+  /** Further DNS names and addresses of the API, besides its listen address. */
+  names?: readonly string[];
+  /** The store's endpoints for joining machines. */
+  endpoints: () => readonly string[];
+  /** Those of the images that the cluster needs; undefined if that is unknown now. */
+  neededImages?: (images: readonly string[]) => string[] | undefined;
+}
+
+interface RoutesOptions extends MachineOptions, MachineCallersOptions {
+  signing: Signing;
+  joining: Joining;
+  secrets: SecretsApi;
+  keys: KeyApi;
+}
+
+type NodeHandler = (caller: NodeCaller, body: unknown, log: Log) => Answer | Promise<Answer>;
+
+export class MachineRoutes {
+  readonly callers: MachineCallers;
+  readonly #options: RoutesOptions;
+  /** By node: requests with a stolen key could fill the store, and push other acts out of the audit. */
+  readonly #asked: FailureLimit;
+  /** By node: requests for secrets, which write nothing. */
+  readonly #fetched: FailureLimit;
+  readonly #certificates = new PQueue({ concurrency: atOnce });
+  /** Separate, as anyone may ask to join: nodes must not wait behind them. */
+  readonly #joins = new PQueue({ concurrency: atOnce });
+  /** Checks of callers. */
+  readonly #slices = new Slices();
+
+  constructor(options: RoutesOptions) {
+    this.#options = options;
+    this.callers = new MachineCallers(options);
+    this.#asked = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
+  }
+
+  /** A plugin, so that its errors and bodies keep their own form. */
+  readonly plugin = async (app: FastifyInstance): Promise<void> => {
+    const { authorities, keys, secrets } = this.#options;
+    app.removeAllContentTypeParsers();
+    app.addContentTypeParser('*', { parseAs: 'buffer' }, async (_: FastifyRequest, body: Buffer) => bodies.parseBody(body));
+    app.setErrorHandler((thrown, request, reply) => {
+      // Do not wait for the rest of a refused body.
+      if (!request.raw.complete && request.raw.httpVersionMajor === 1) reply.header('connection', 'close');
+      void send(reply, this.callers.refusal(fromFastify(thrown), request));
+    });
+    app.get(paths.health, async () => ({ status: 'ok' }));
+    app.get(paths.ca, async () => ({ bundle_pem: authorities.bundlePem() }));
+    app.post(paths.join, async (request, reply) => send(reply, await this.#join(request)));
+    const admitController = async ({ socket }: FastifyRequest): Promise<void> => {
+      if (!keys.isController(socket as TLSSocket)) throw new Unauthenticated('no_controller', 'anonymous');
+    };
+    app.post(paths.keyOfPeer, { onRequest: admitController }, (request) =>
+      keys.keyOfPeer(bodies.readKeyId(request.body), remoteOf(request)),
+    );
+    const admitted = new WeakMap<FastifyRequest, NodeCaller>();
+    const onRequest = async (request: FastifyRequest): Promise<void> => {
+      const mayReplace = request.routeOptions.url === paths.certificates;
+      admitted.set(request, await this.#slices.run(() => this.callers.callerOf(request.socket as TLSSocket, mayReplace)));
+    };
+    const forNodes = (path: string, answer: NodeHandler, limits: { bodyLimit?: number } = {}): unknown =>
+      app.post(path, { ...limits, onRequest }, async (request, reply) =>
+        send(reply, await answer(admitted.get(request) as NodeCaller, request.body, this.callers.logOf(request))),
+      );
+    const forSecrets = <R extends object>(path: string, read: (body: unknown) => R, give: (node: string, asked: R) => Promise<object>) =>
+      forNodes(path, (caller, body, log) => this.#secrets(caller, read(body), log, give));
+    app.get(paths.cluster, { onRequest }, async () => this.#facts());
+    forNodes(paths.certificates, (caller, body, log) => this.#certificate(caller, body, log));
+    forNodes(paths.refusals, (caller, body) => this.#refused(caller, body));
+    forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
+    forNodes(paths.pushes, (caller, body) => this.#pushed(caller, body));
+    forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
+    forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
+    forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) => secrets.ofInstance(node, asked));
+    forSecrets(paths.login, bodies.readLoginRequest, (node, asked) => secrets.loginOf(node, asked));
+    forSecrets(paths.routeSecrets, bodies.readRouteSecretRequest, (node, asked) => secrets.ofRoute(node, asked));
+  };
+
+  /** Resolves when all open work is done. */
+  async idle(): Promise<void> {
+    await Promise.all([this.#certificates.onIdle(), this.#joins.onIdle()]);
+  }
+
+  async #join(request: FastifyRequest): Promise<Answer> {
+    const { joining, authorities, endpoints, listen, names = [], onOutcome } = this.#options;
+    const asked = bodies.readJoinRequest(request.body);
+    const remote = remoteOf(request);
+    const isStoreLocal = endpoints().every((endpoint) => isLocalHost(new URL(endpoint).hostname));
+    // A machine elsewhere that got a store at 127.0.0.1 would join and never appear.
+    if (isStoreLocal && !isLocalHost(remote))
+      throw new PhotonError('invalid_config', 'this controller knows only local addresses of the store', {
+        next: "Set store_endpoints in the controller's [api]",
+      });
+    const isApiLocal = advertised(listen, names, 443).every((url) => isLocalHost(new URL(url).hostname));
+    const outcome = await queued(this.#joins, () => joining.join(asked, remote, isStoreLocal || isApiLocal));
+    if ('waitingKeySha256' in outcome) {
+      onOutcome?.('waiting');
+      return { status: 202, body: { retry_after_s: waitingRetryS, key_sha256: outcome.waitingKeySha256 } };
+    }
+    const { leaf, chainPem, nodeId } = outcome.joined;
+    onOutcome?.('issued');
+    const log = this.callers.logOf(request);
+    log.info({ node_id: nodeId, machine_id: asked.machine_id, fingerprint_sha256: leaf.fingerprintSha256 }, 'a machine joined');
+    const identity = { node_id: nodeId, cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
+    return { status: 200, body: { ...identity, ...this.#facts() } };
+  }
+
+  async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {
+    const { service, csr_pem: csrPem, in_use_sha256: inUse } = bodies.readCertificateRequest(body);
+    const counted = this.#asked.fail(caller.nodeId);
+    if (counted === 'last')
+      log.warn({ node_id: caller.nodeId }, 'this node requests too many certificates; it gets only a few from now on');
+    if (counted === 'limited') {
+      this.#options.onOutcome?.('limited');
+      return limited;
+    }
+    if (caller.revoked && service !== undefined) throw new Unauthenticated('revoked', caller.spiffeId);
+    const ask = { nodeId: caller.nodeId, shown: caller.fingerprint, csrPem };
+    const { leaf, chainPem } = await queued(this.#certificates, () =>
+      this.#options.signing.sign({ ...ask, ...(service !== undefined && { service }), ...(inUse !== undefined && { inUse }) }),
+    );
+    const { subject, serial, fingerprintSha256: fingerprint } = leaf;
+    log.info({ node_id: caller.nodeId, subject, serial, fingerprint_sha256: fingerprint }, 'issued a certificate');
+    this.#options.onOutcome?.('issued');
+    const { authorities, known } = this.#options;
+    const certificate = { cert_pem: leaf.certPem, chain_pem: chainPem, bundle_pem: authorities.bundlePem() };
+    return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
+  }
+
+  /** The node learns the cause of a failure, as people read it in the reason of its instance or route. */
+  async #secrets<R extends object>(
+    { nodeId, spiffeId: actor }: NodeCaller,
+    asked: R,
+    log: Log,
+    give: (node: string, asked: R) => Promise<object>,
+  ): Promise<Answer> {
+    const { refusals } = this.#options;
+    if (this.#fetched.fail(nodeId) === 'limited') return limited;
+    try {
+      return { status: 200, body: await queued(this.#certificates, () => give(nodeId, asked)) };
+    } catch (thrown) {
+      const error = asPhotonError(thrown);
+      if (error.code === 'internal') throw error;
+      const isDenied = error.code === 'api_denied';
+      if (isDenied) refusals.note({ actor, action: 'secret_refused', subject: `node/${nodeId}`, reason: 'not assigned' });
+      log.warn({ node_id: nodeId, ...asked, err: error }, 'could not give a node the secrets of an instance or a route');
+      return { status: isDenied ? 403 : 503, body: { code: error.code, message: error.describe(), next: error.next } };
+    }
+  }
+
+  /** The node is the actor: it states who the person is, and could state anything. */
+  async #debugged({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+    const { clusterId, store } = this.#options;
+    const { command, instance_id: instance, service, user } = bodies.readDebugReport(body);
+    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    const { kv } = await store.get(keyOf(clusterId, 'assignment', nodeId, service, instance));
+    if (!kv) throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
+    return this.#record({ actor, action: 'debug_requested', subject: `instance/${service}/${instance}`, reason: `${user}: ${command}` });
+  }
+
+  /** As above: the node is the actor. */
+  async #volumeDeleted({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+    const { user, volume } = bodies.readVolumeReport(body);
+    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    return this.#record({ actor, action: 'volume_delete_requested', subject: `volume ${volume} on ${nodeId}`, reason: user });
+  }
+
+  /** As above: the node is the actor. */
+  async #pushed({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+    const { image, name, user } = bodies.readPushReport(body);
+    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    const reason = `${user}: ${name}`.slice(0, 512);
+    return this.#record({ actor, action: 'image_push_requested', subject: `image ${image} on ${nodeId}`, reason });
+  }
+
+  async #record(act: Omit<Act, 'result'>): Promise<Answer> {
+    if (!isDone(await this.#options.audit.commit({ writes: [] }, [{ ...act, result: 'done' }])))
+      throw new PhotonError('conflict', 'the audit has changed');
+    return { status: 204 };
+  }
+
+  #images({ nodeId }: NodeCaller, body: unknown): Answer {
+    const images = bodies.readImages(body);
+    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    const needed = this.#options.neededImages?.(images);
+    return { status: 200, body: { ...(needed && { needed }) } satisfies ImagesAnswer };
+  }
+
+  #refused(caller: NodeCaller, body: unknown): Answer {
+    const { clusterId, refusals } = this.#options;
+    for (const { service, peer, reason, count } of bodies.readRefusals(body)) {
+      const subject = spiffeId({ clusterId, kind: 'service', name: service });
+      refusals.note({ actor: peer ?? 'anonymous', action: 'handshakes_refused', subject: `${subject} on ${caller.nodeId}`, reason, count });
+    }
+    return { status: 204 };
+  }
+
+  #facts(): ClusterFacts {
+    const { clusterId, known, endpoints } = this.#options;
+    const environment = known.environment();
+    if (environment === undefined) throw new PhotonError('store_unreachable', 'the record of the cluster is not known yet');
+    return { cluster_id: clusterId, environment, endpoints: [...endpoints()], controllers: known.controllers() };
+  }
+}
+
+function send(reply: FastifyReply, { body, status }: Answer): FastifyReply {
+  return reply.code(status).send(body);
+}
+
+function queued<T>(queue: PQueue, run: () => Promise<T>): Promise<T> {
+  if (queue.size >= maxQueued) throw new PhotonError('store_unreachable', `${maxQueued} requests are waiting already`);
+  return queue.add(run);
+}

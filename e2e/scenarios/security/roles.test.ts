@@ -1,16 +1,21 @@
 // Every route of a controller's API for people against every role, and the roles for a stack against a real agent's API.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { type ClientHttp2Session, connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
-import { after, before, test } from 'node:test';
+import { after, before, test, type TestContext } from 'node:test';
 import { WebSocket } from 'ws';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { operationPath } from '#api/people-protocol.ts';
 import { keyOf } from '#model/keys.ts';
 import { timestamp } from '#model/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
+import { type PersonRole, personRoles } from '#plan/access/access-roles.ts';
+import { type OperationRule, operationRules } from '#plan/access/operations.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
 import { serviceOf } from '#plan/cluster/testing/model-cluster.ts';
 
 let api: TestApi;
@@ -84,4 +89,151 @@ test('the relay takes a certificate, also for a websocket, and the agent learns 
   await text(await api.send('/v1/nodes/n/volumes/data', { method: 'DELETE', certificate: operator }));
   assert.deepEqual(deletions.splice(0), ['anna data']);
   assert.deepEqual((await api.call('whoAmI', {}, { certificate: operator })).body, { name: 'anna', roles: [{ role: 'operator' }] });
+});
+
+/** Each role for the cluster, for the stack of the requests, and for another one. */
+const people: RoleBinding[] = personRoles.flatMap((role) => [{ role }, { role, stack: 'shop' }, { role, stack: 'blog' }]);
+const tokens = new Map<string, { authorization: string }>();
+
+async function headersOf(binding: RoleBinding): Promise<{ authorization: string }> {
+  const name = `${binding.role}-${binding.stack ?? 'all'}`;
+  const headers = tokens.get(name) ?? (await api.token([binding], name));
+  tokens.set(name, headers);
+  return headers;
+}
+
+/** `stacks`: those for which the role is enough, besides the cluster. */
+interface Rule {
+  role: PersonRole;
+  stacks: readonly string[];
+}
+
+const [anyStack, ownStack] = [['shop', 'blog'], ['shop']];
+
+/** One connection for all: a handshake for each request would take most of the time. */
+function sessionOf(t: TestContext): ClientHttp2Session {
+  const session = connect(api.url(), { ca: api.authorities.root.certPem });
+  t.after(() => session.destroy());
+  return session;
+}
+
+function allows({ role, stacks }: Rule, one: RoleBinding): boolean {
+  return personRoles.indexOf(one.role) >= personRoles.indexOf(role) && (one.stack === undefined || stacks.includes(one.stack));
+}
+
+async function checkRule(session: ClientHttp2Session, method: string, path: string, rule: Rule, body?: unknown): Promise<void> {
+  const statusOf = async (headers = {}): Promise<number> => {
+    const type = body === undefined ? {} : { 'content-type': 'application/json' };
+    const stream = session.request({ ':method': method, ':path': path, ...type, ...headers }, { endStream: body === undefined });
+    if (body !== undefined) stream.end(typeof body === 'string' ? body : JSON.stringify(body));
+    const [{ ':status': status }] = (await once(stream, 'response')) as [{ ':status': number }];
+    // This one has no end. A client that resets many streams loses its connection.
+    if (path === '/v1/changes') stream.close();
+    else await text(stream);
+    return status;
+  };
+  assert.ok([401, 429].includes(await statusOf()), `anonymous: ${method} ${path}`);
+  for (const one of people) {
+    const status = await statusOf(await headersOf(one));
+    const found = status === 403 ? 'refused' : status === 401 || status === 429 || status >= 500 ? status : 'allowed';
+    assert.equal(found, allows(rule, one) ? 'allowed' : 'refused', `${JSON.stringify(one)}: ${method} ${path}`);
+  }
+}
+
+const ofPeople: Rule = { role: 'viewer', stacks: anyStack };
+const web = `shop-web/${instanceOf('shop-web')}`;
+
+/** The routes besides those of operations: requests with their rules, or why the route needs no login. */
+const otherRoutes: Record<string, Record<string, Rule> | string> = {
+  'GET /v1/openapi.json': 'it is the same in every cluster',
+  'GET /*': 'it is the same in every cluster',
+  'GET /v1/docs': 'it is the same in every cluster',
+  'GET /v1/login/methods': 'it begins a login',
+  'GET /v1/login/oidc': 'it begins a login',
+  'POST /v1/login/device': 'it begins a login',
+  'POST /v1/login/passkey/options': 'it begins a login',
+  'GET /v1/login/oidc/callback': 'it checks a proof of its own',
+  'POST /v1/login/device/session': 'it checks a proof of its own',
+  'POST /v1/login/link': 'it checks a proof of its own',
+  'POST /v1/login/passkey': 'it checks a proof of its own',
+  'POST /v1/logout': 'it checks a proof of its own',
+  'POST /v1/passkeys/options': { '/v1/passkeys/options': ofPeople },
+  'POST /v1/passkeys': { '/v1/passkeys': ofPeople },
+  'GET /v1/changes': { '/v1/changes': ofPeople },
+  'GET /v1/nodes/:node/*': {
+    [`/v1/nodes/n/logs/${web}`]: { role: 'viewer', stacks: ownStack },
+    [`/v1/nodes/n/logs/shop-web/${instanceOf('shop-web-eu')}`]: { role: 'viewer', stacks: [] },
+    [`/v1/nodes/n/logs/blog-web/${instanceOf('shop-web')}`]: { role: 'viewer', stacks: [] },
+    '/v1/nodes/n/logs?name=shop-web': { role: 'viewer', stacks: [] },
+    '/v1/nodes/n/logs/-/agent': { role: 'operator', stacks: [] },
+    '/v1/nodes/n/usage': { role: 'viewer', stacks: [] },
+    '/v1/nodes/n/volumes': { role: 'viewer', stacks: [] },
+    [`/v1/nodes/n/images/sha256:${'a'.repeat(64)}`]: { role: 'deployer', stacks: anyStack },
+    [`/v1/nodes/n/tunnel/${web}`]: { role: 'operator', stacks: ownStack },
+    [`/v1/nodes/n/debug/${web}`]: { role: 'operator', stacks: ownStack },
+    [`/v1/nodes/n/tunnel/shop-host/${instanceOf('shop-host')}`]: { role: 'operator', stacks: [] },
+    [`/v1/nodes/n/debug/shop-host/${instanceOf('shop-host')}`]: { role: 'operator', stacks: [] },
+  },
+  'DELETE /v1/nodes/:node/*': { '/v1/nodes/n/volumes/shop_data': { role: 'operator', stacks: ownStack } },
+};
+
+test('every route admits exactly the roles of its rule, and a route without a rule fails', async (t) => {
+  const session = sessionOf(t);
+  const operations = Object.entries<OperationRule>(operationRules).map(([name, { forStacks, role }]) => {
+    const path = operationPath(name);
+    return [`POST ${path}`, { [path]: { role, stacks: forStacks ? anyStack : [] } }] as const;
+  });
+  const rules = new Map<string, Record<string, Rule> | string>([...operations, ...Object.entries(otherRoutes)]);
+  assert.deepEqual(api.apis[0]?.routes.toSorted(), [...rules.keys()].sort());
+  for (const [route, requests] of rules) {
+    const [method = ''] = route.split(' ');
+    // A body that is no JSON is refused after the role, and runs nothing.
+    for (const [path, rule] of typeof requests === 'string' ? [] : Object.entries(requests))
+      await checkRule(session, method, path, rule, method === 'POST' ? '{' : undefined);
+  }
+  assert.deepEqual(
+    deletions.splice(0),
+    ['operator-all', 'operator-shop', 'admin-all', 'admin-shop'].map((user) => `${user} shop_data`),
+  );
+});
+
+test('secrets and registry logins need the role for their own stack, and the audit has the person', async (t) => {
+  const session = sessionOf(t);
+  const secret = { name: 'key', stack: 'shop' };
+  const call = (name: string, rule: Rule, input: object) => checkRule(session, 'POST', operationPath(name), rule, input);
+  await call('setSecret', { role: 'deployer', stacks: ownStack }, { ...secret, value: 'eA==' });
+  await call('showSecret', { role: 'deployer', stacks: ownStack }, secret);
+  await call('setSecret', { role: 'deployer', stacks: [] }, { name: 'key', value: 'eA==' });
+  const login = { registry: '127.0.0.1:1', username: 'a', password: 'c' };
+  await call('loginRegistry', { role: 'deployer', stacks: ownStack }, { ...login, stack: 'shop' });
+  await call('loginRegistry', { role: 'operator', stacks: [] }, login);
+  const audit = await api.call('listAudit', { action: 'secret_read' }, { headers: await headersOf({ role: 'viewer', stack: 'shop' }) });
+  const readers = ['deployer', 'operator', 'admin'].flatMap((role) => [`${role}-all`, `${role}-shop`]);
+  assert.deepEqual(new Set((audit.body as { actor: string }[]).map(({ actor }) => actor)), new Set(readers));
+});
+
+test('a token for a stack opens websockets only to that stack, and gets only its usage, volumes, output and changes', async () => {
+  const headers = await headersOf({ role: 'deployer', stack: 'shop' });
+  assert.equal(await openSocket(archiveOf('shop_data'), { headers }), '{"state":"done"}');
+  assert.equal(await openSocket(archiveOf('blog_data'), { headers }), 403);
+  const answerOf = async (name: string, input: object): Promise<string> =>
+    text(await api.send(operationPath(name), { method: 'POST', body: input, headers: { ...headers, accept: 'application/x-ndjson' } }));
+  for (const [name, input] of [
+    ['listUsage', { subject: 'instances' }],
+    ['listVolumes', {}],
+    ['listStacks', {}],
+  ] as const) {
+    const answer = await answerOf(name, input);
+    assert.match(answer, /shop/, name);
+    assert.doesNotMatch(answer, /blog/, name);
+  }
+  const outputOf = (service: string) => answerOf('readLogs', { subjects: [instanceOf(service)] });
+  assert.match(await outputOf('shop-web'), /output of shop-web/);
+  assert.doesNotMatch(await outputOf('blog-web'), /output of blog-web/);
+  const stream = await api.send('/v1/changes', { headers });
+  for (const stack of ['blog', 'shop']) await api.put(keyOf('demo', 'service', `${stack}-new`), serviceOf(`${stack}-new`, { stack }));
+  let seen = '';
+  for await (const part of stream) if ((seen += String(part)).includes('shop-new')) break;
+  assert.match(seen, /shop-new/);
+  assert.doesNotMatch(seen, /blog/);
 });

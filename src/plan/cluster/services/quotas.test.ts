@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts';
+import { explain } from '#plan/why/why.ts';
 import { changeBeyondQuota } from './quotas.ts';
 
 const quota = { stack: 'shop', cpu_millicores: 300 };
@@ -32,10 +33,14 @@ test('the services of a stack start only within its quota, also in one plan, and
   const cluster = clusterWith(member('a', 2), member('b', 2), other);
   const counts = () => ['shop-a', 'shop-b', 'shop-eu-web'].map((name) => cluster.instances(name).length);
   assert.deepEqual(counts(), [2, 1, 4]);
-  assert.equal(
-    cluster.status('shop-b')?.blocked[0]?.message,
-    'the stack shop would need 400 millicores of CPU, and its quota is 300 millicores',
-  );
+  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'a' };
+  assert.partialDeepStrictEqual(explain(input, { kind: 'service', ids: ['shop-b'] })?.blocked, [
+    {
+      reason: 'quota_exceeded',
+      message: 'the stack shop would need 400 millicores of CPU, and its quota is 300 millicores',
+      advice: 'lower replicas or resources in the stack; or an operator raises the quota: photoncloud-ctl edit quota shop',
+    },
+  ]);
   cluster.put('quota', { ...quota, cpu_millicores: 400 }, 'shop');
   cluster.settle();
   assert.deepEqual(counts(), [2, 2, 4]);

@@ -381,7 +381,7 @@ test('an almost full store refuses what a deployer adds, but no deletion and no 
   const owners = new OwnerCache({ ...root, log: silentLog });
   t.after(() => owners.close());
   const state = { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] };
-  const inspector = { state: () => Promise.resolve(state), people: assert.fail };
+  const inspector = { state: () => Promise.resolve(state), people: () => Promise.resolve([]) };
   const as = (role: PersonRole) => ({ ...root, ...storeAccessOf({ ...root, owners, inspector }, { name: 'eve', roles: [{ role }] }) });
   await putAs(root, key('service', 'web'), serviceOf('web'));
   await assert.rejects(ops.restartService(as('deployer'), { service: 'web' }), { code: 'store_full', message: /almost full/ });

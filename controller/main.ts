@@ -46,11 +46,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const { cluster } = settings;
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
   const authorities = await openConfiguredCa(settings, log);
-  const { store, endpoints, inspector, users } = openOwnStore(cluster, {
-    authorities,
-    directory: settings.state_dir ?? settings.api?.ca_dir,
-    log,
-  });
+  const directory = settings.state_dir ?? settings.api?.ca_dir;
+  const { store, endpoints, inspector, users } = openOwnStore(cluster, { authorities, directory, log });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
   // The audit key is read first, so that a wrong path stops the program before any part starts.
@@ -70,7 +67,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const chainWitness = startChainWitness(audit, chain);
   const running: { controller?: Controller } = {};
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
-  const api = authorities && (await startApi(settings, { store, log, audit, authorities, endpoints, neededImages }, metrics.onCertificate));
+  const ofApi = { store, log, audit, endpoints, inspector, neededImages };
+  const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
   const network = networkOf(settings, { store, endpoints });
   const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users };
@@ -148,7 +146,7 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
   return openCaDirectory({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
 }
 
-interface ApiParts extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'neededImages'> {
+interface ApiParts extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'inspector' | 'neededImages'> {
   log: Log;
 }
 

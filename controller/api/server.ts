@@ -3,6 +3,7 @@
 import { hostname } from 'node:os';
 import type { Random } from '#platform/ports.ts';
 import type { Controller } from '#model/generated.ts';
+import type { StoreInspector } from '#ops/context.ts';
 import { explainReason, withDetails } from '#model/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import { Vault } from '#store/secrets/vault.ts';
@@ -27,6 +28,7 @@ const retryMs = 1000;
 
 export interface ApiOptions extends MachineOptions {
   random: Random;
+  inspector?: StoreInspector;
   /** The store's endpoints for this controller; by default the same. */
   members?: () => readonly string[];
   leafLifetimeMs?: number;

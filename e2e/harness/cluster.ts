@@ -15,6 +15,16 @@ import { commandOf } from './programs.ts';
 import { type Identity, readRecord, readStore, revokeLease, type Stored } from './records.ts';
 import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
 import { isObject } from '#model/json.ts';
+import { presentedRoot } from '#api/find-root.ts';
+import { readLogin } from '#cli/api/logins.ts';
+import { resolveSettings } from '#cli/options.ts';
+import { encodeRecord } from '#model/entry.ts';
+import { keyOf } from '#model/keys.ts';
+import { timestamp } from '#model/time.ts';
+import { selfSigned } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import type { PersonRole } from '#plan/access/access-roles.ts';
+import { openEtcd } from '#store/etcd/client.ts';
 
 /** The longest lease that a controller accepts. */
 export const longLeaseS = 300;
@@ -49,6 +59,8 @@ export interface ClusterOptions {
   policy?: NodePolicy;
   /** Lifetime of certificates; default 90 days. */
   leafS?: number;
+  /** Once the cluster runs, photoncloud-ctl uses its API. Default: if the environment has VIA=api. */
+  viaApi?: boolean;
 }
 
 /** The sockets for the harness, and for the agents. */
@@ -143,6 +155,7 @@ export const ctlEnvironment = (dir: string) => ({
   PHOTONCLOUD_CONFIG: join(dir, 'ctl.toml'),
   PHOTONCLOUD_TIMEOUT: `${patienceMs / 1000}s`,
   XDG_STATE_HOME: join(dir, 'state'),
+  ...(existsSync(join(dir, 'logins')) && { XDG_CONFIG_HOME: join(dir, 'logins'), PHOTONCLOUD_CONTEXT: 'admin' }),
 });
 
 async function runCtl(args: readonly string[], { env, input }: { env: Record<string, string>; input?: string }): Promise<Output> {
@@ -185,7 +198,8 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   const caDir = join(scratch.dir, 'ca');
   const env = ctlEnvironment(scratch.dir);
   writeFileSync(env.PHOTONCLOUD_CONFIG, toml({ cluster: { cluster_id: clusterId, endpoints } }));
-  const ctl = (args: string[], input?: string) => runCtl(args, { env, ...(input === undefined ? {} : { input }) });
+  const ctl = (args: string[], input?: string) =>
+    runCtl(args, { env: ctlEnvironment(scratch.dir), ...(input === undefined ? {} : { input }) });
   const files = join(scratch.dir, 'etcd-tls');
   const init = () => ctl(['init', '--environment', environment, '--ca-dir', caDir, '--out', files, '--insecure']);
   let made = await init();
@@ -212,6 +226,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   for (let at = 0; at < options.nodes; at++) agents.push(await agentOf(parts, at, joinArgs));
 
   await Promise.all(agents.map(hasJoined));
+  if (options.viaApi ?? process.env['VIA'] === 'api') await logIn({ dir: scratch.dir, controllers }, 'admin');
 
   return {
     clusterId,
@@ -245,6 +260,30 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
     failNodes: (...nodeIds) => failNodes(stored, ctl, nodeIds),
     stop: () => scratch.close(),
   };
+}
+
+/** Adds a context with the name of the role, whose certificate the store lists. From then on, photoncloud-ctl uses the context `admin`. */
+export async function logIn({ controllers, dir }: Pick<Cluster, 'controllers' | 'dir'>, role: PersonRole): Promise<void> {
+  const { privateKey, privateKeyPem } = generateKey();
+  const { certPem, fingerprintSha256, notAfter } = selfSigned(role, { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
+  const [cert, key] = [join(dir, `${role}.crt`), join(dir, `${role}.key`)];
+  writeFileSync(cert, certPem);
+  writeFileSync(key, privateKeyPem);
+  const env = { ...ctlEnvironment(dir), XDG_CONFIG_HOME: join(dir, 'logins') };
+  const { cluster_id: clusterId, endpoints } = await resolveSettings({}, env);
+  const store = openEtcd({ endpoints });
+  const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: role, role, expires_at: timestamp(notAfter) });
+  const listed = keyOf(clusterId ?? '', 'client-certificate', fingerprintSha256);
+  await store.transact([], [{ type: 'put', key: listed, value }]).finally(() => store.close());
+  const url = controllers[0]?.apiUrl ?? '';
+  await waitFor('a login that knows all controllers', async () => {
+    const { fingerprint } = await presentedRoot(url, patienceMs);
+    const out = await runCtl(['login', url, '--context', role, '--ca-fingerprint', fingerprint, '--cert-file', cert, '--key-file', key], {
+      env,
+    });
+    if (out.code !== 0) throw new Error(out.stderr);
+    return (await readLogin(env, role)).controllers.length >= controllers.length;
+  });
 }
 
 /** Changes timings in the record of the cluster. */

@@ -8,6 +8,7 @@ import { endSilent } from '#platform/net/end-silent.ts';
 import { type OpenResponse, openResponse, readBody } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
+import { isIp } from '#model/address.ts';
 import { PhotonError } from '#model/errors.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
@@ -22,8 +23,8 @@ export interface AgentServer {
   name: string;
   host: string;
   port: number;
-  /** Fingerprints of the node's valid certificates; for a controller, the root that must have issued its certificate. */
-  certificates: readonly string[] | { rootPem: string };
+  /** Fingerprints of the node's valid certificates; for a controller, the root that must have issued its certificate, unless it is public. */
+  certificates: readonly string[] | { rootPem: string | undefined };
 }
 
 const answerMs = 10_000;
@@ -32,7 +33,9 @@ const longestItem = 1_000_000;
 /** What is needed to read from an agent. */
 export interface AgentRequest {
   server: AgentServer;
-  own: { certPem: string; keyPem: string };
+  own: { certPem: string; keyPem: string } | undefined;
+  /** For a controller: a token, and its host name. */
+  headers?: Record<string, string>;
   /** Default: GET. */
   method?: 'DELETE' | undefined;
   path: string;
@@ -84,7 +87,10 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
   const { method, own, path, server, signal, answerMs: limitMs = answerMs } = request;
   try {
     const socket = await openSocket(server, own, signal, limitMs);
-    return await openResponse({ createConnection: () => socket, method, path, headers: { ...headers, host: 'agent' }, signal }, limitMs);
+    return await openResponse(
+      { createConnection: () => socket, method, path, headers: { ...headers, host: 'agent', ...request.headers }, signal },
+      limitMs,
+    );
   } catch (error) {
     throw unreachable(server, addressOf(server), error);
   }
@@ -94,12 +100,12 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
  * Opens a websocket. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses it, and `api_unreachable`. Listen for
  * messages at once, without waiting for anything else.
  */
-export async function openChannel({ own, path, server, signal, answerMs: limitMs = answerMs }: AgentRequest): Promise<WebSocket> {
+export async function openChannel({ headers, own, path, server, signal, answerMs: limitMs = answerMs }: AgentRequest): Promise<WebSocket> {
   const where = addressOf(server);
   const socket = await openSocket(server, own, signal, limitMs).catch((error: unknown) => {
     throw unreachable(server, where, error);
   });
-  const options = { createConnection: () => socket, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
+  const options = { createConnection: () => socket, headers, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
   const channel = new WebSocket(`ws://agent${path}`, options);
   // The time limit of `ws` is only for connections that it opens itself.
   const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
@@ -176,13 +182,14 @@ function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undef
 
 function openSocket(
   { certificates, host, port }: AgentServer,
-  own: AgentRequest['own'] | undefined,
+  own: AgentRequest['own'],
   signal: AbortSignal,
   limitMs = answerMs,
 ): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     // The fingerprint identifies the server.
-    const trust = 'rootPem' in certificates ? { ca: certificates.rootPem } : { rejectUnauthorized: false };
+    const trust =
+      'rootPem' in certificates ? { ca: certificates.rootPem, servername: isIp(host) ? '' : host } : { rejectUnauthorized: false };
     const options = { host, port, cert: own?.certPem, key: own?.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
     const socket = connect(options, () => {
       inTime();

@@ -44,6 +44,15 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
   return { rootPem: writePem(root, 'CERTIFICATE'), clusterId: clusterOf(new X509Certificate(root)), localAddress };
 }
 
+/** The root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's certificate already. */
+export async function presentedRoot(api: string, timeoutMs: number): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
+  const { chain, isPublic } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
+    throw unreachable(api, error);
+  });
+  const root = chain.at(-1) ?? Buffer.alloc(0);
+  return { rootPem: writePem(root, 'CERTIFICATE'), fingerprint: fingerprintSha256(root), isPublic };
+}
+
 /**
  * The roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none. Fingerprints are enough: a node
  * that was offline during a CA rotation may trust no current controller.
@@ -73,7 +82,10 @@ export async function askForRoots(apis: readonly string[], fingerprints: readonl
 }
 
 /** Makes a TLS handshake and sends nothing else. */
-function handshake({ hostname, port }: URL, timeoutMs: number): Promise<{ chain: Buffer[]; localAddress: string | undefined }> {
+function handshake(
+  { hostname, port }: URL,
+  timeoutMs: number,
+): Promise<{ chain: Buffer[]; localAddress: string | undefined; isPublic: boolean }> {
   const host = hostname.replace(/^\[|\]$/g, '');
   return new Promise((resolve, reject) => {
     const name = isIP(host) === 0 ? { servername: host } : {};
@@ -81,7 +93,7 @@ function handshake({ hostname, port }: URL, timeoutMs: number): Promise<{ chain:
     const socket: TLSSocket = connect(
       { host, port: Number(port || 443), ...name, rejectUnauthorized: false, minVersion: 'TLSv1.3' },
       () => {
-        resolve({ chain: presentedChain(socket), localAddress: socket.localAddress });
+        resolve({ chain: presentedChain(socket), localAddress: socket.localAddress, isPublic: socket.authorized });
         // Close cleanly, as the server would log an aborted connection.
         socket.end().resume();
       },

@@ -34,8 +34,47 @@ export interface ApiError {
   grant_needed?: { requests: unknown[]; may_grant: boolean };
 }
 
+/** GET → ClusterAccess */
+export const controllersPath = '/v1/controllers';
+
+/** What a client needs to continue at another controller. */
+export interface ClusterAccess {
+  cluster_id: string;
+  /** The addresses of their APIs. */
+  controllers: string[];
+  roots_pem: string;
+}
+
+/** The header in which a client lists what it can be asked about: `directories`, `findImage`, `fetchRoute`, `converse`. */
+export const portsHeader = 'photoncloud-ports';
+
+/** What an operation asks about its client's machine; see src/ops/caller.ts. Each read gives the next chunk in base64, and null at the end. */
+export type Question =
+  | { what: 'measure' | 'writers'; path: string }
+  | { what: 'is_missing'; previous_path: string }
+  | { what: 'read_path'; path: string; stream: number }
+  | { what: 'image_id' | 'image_sizes'; image: string }
+  | { what: 'read_image'; image: string; stream: number }
+  | { what: 'fetch_route'; request: { address: string; port: number; isSecure: boolean; host: string; path: string } }
+  | { what: 'attach'; instance: { service: string; instance_id: string; node_id: string } }
+  | { what: 'converse' };
+
+export type Answer = { value: unknown } | { error: Pick<ApiError, 'advice' | 'code' | 'detail'> };
+
+/** In bytes. A slow line must carry several within the time limit of a request. */
+export const largestChunk = 256 * 1024;
+
+/** POST an Answer, at the controller that has asked → 204 */
+export function answerPath(id: string): string {
+  return `/v1/answers/${id}`;
+}
+
 /** The last line has `result` or `error`. Empty lines keep the connection open. */
-export type OperationLine<Progress = unknown, Result = unknown> = { progress: Progress } | { result: Result } | { error: ApiError };
+export type OperationLine<Progress = unknown, Result = unknown> =
+  | { progress: Progress }
+  | { result: Result }
+  | { error: ApiError }
+  | { question: Question; id: string };
 
 /** A record that was written or deleted. The id of its event is the store's revision, and resumes the stream at any controller. */
 export interface ChangeNotice {

@@ -12,7 +12,7 @@ const defaultWait = '5m';
  * Turns a function into an action for commander: opens the store, calls the function with the typed arguments and options of its command,
  * and closes the store. The function returns the exit code. `storeOf`: the store to use if the operator names none.
  */
-type ActionWith<C> = <A extends unknown[]>(
+export type ActionWith<C> = <A extends unknown[]>(
   run: (context: C, ...given: A) => Promise<number>,
   storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
 ) => (...given: A) => Promise<void>;

@@ -36,7 +36,7 @@ export interface StoreContext {
   clock: Clock;
 }
 
-/** For commands that work through the API too. */
+/** For commands that work through the API too; there, `endpoints` is empty. */
 export interface Context extends Omit<StoreContext, 'store' | 'connection'>, ChannelsContext<WebSocket> {
   ops: Operations;
   clusterId: string;

@@ -5,14 +5,23 @@ import type { OpContext } from '#ops/context.ts';
 import type * as all from '#ops/index.ts';
 import type { InputOf, OperationName } from '#ops/types.ts';
 
-type Arguments<N extends OperationName> = Parameters<(typeof all)[N]> extends [unknown] ? [] : [InputOf<N>, CallerPorts<WebSocket>?];
+/** What a command gives an operation besides its input. `signal` replaces that of the command. */
+export type Ports = CallerPorts<WebSocket> & { signal?: AbortSignal };
 
-export type Operations = { [N in OperationName]: (...given: Arguments<N>) => ReturnType<(typeof all)[N]> };
+type FieldOf<T> = T extends unknown ? keyof T : never;
+/** The API refuses unknown fields, which a spread of options would add unnoticed. */
+type Exact<Given, Input> = Given & Record<Exclude<keyof Given, FieldOf<Input>>, never>;
+
+export type Operations = {
+  [N in OperationName]: Parameters<(typeof all)[N]> extends [unknown]
+    ? () => ReturnType<(typeof all)[N]>
+    : <Given extends InputOf<N>>(input: Exact<Given, InputOf<N>>, ports?: Ports) => ReturnType<(typeof all)[N]>;
+};
 
 /** Runs each operation in this process. */
 export function directOperations(operations: typeof all, context: OpContext): Operations {
   const entries = Object.entries(operations as Record<string, unknown> as Record<string, (context: OpContext, input: unknown) => unknown>);
   return Object.fromEntries(
-    entries.map(([name, run]) => [name, (input: unknown, ports?: CallerPorts<WebSocket>) => run({ ...context, ...ports }, input)]),
+    entries.map(([name, run]) => [name, (input: unknown, ports?: Ports) => run({ ...context, ...ports }, input)]),
   ) as Operations;
 }

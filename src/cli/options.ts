@@ -10,6 +10,7 @@ import { parseDuration } from '#model/duration.ts';
 
 /** The global flags, as commander returns them. */
 export type GlobalFlags = {
+  context?: string;
   endpoints?: string;
   cluster?: string;
   caFile?: string;
@@ -69,7 +70,11 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
   if ((rest.cert_file === undefined) !== (rest.key_file === undefined)) {
     throw new PhotonError('invalid_config', 'cert_file and key_file must be set together', { where: file ?? 'flags and environment' });
   }
-  return { ...rest, endpoints: checked, timeoutMs: parseDuration(flags.timeout ?? env['PHOTONCLOUD_TIMEOUT'] ?? '10s', '--timeout') };
+  return { ...rest, endpoints: checked, timeoutMs: timeoutOf(flags, env) };
+}
+
+export function timeoutOf(flags: GlobalFlags, env: Environment): number {
+  return parseDuration(flags.timeout ?? env['PHOTONCLOUD_TIMEOUT'] ?? '10s', '--timeout');
 }
 
 /** The cluster id. Has no default, because a write to the wrong cluster is worse than an error. */
@@ -96,7 +101,7 @@ function checkReadable(env: Environment): void {
   });
 }
 
-function ownConfigFile(env: Environment): string {
+export function ownConfigFile(env: Environment): string {
   return join(env['XDG_CONFIG_HOME'] || join(env['HOME'] || homedir(), '.config'), 'photoncloud/config.toml');
 }
 

@@ -13,17 +13,18 @@ import { asPhotonError, exitCodes } from '#model/errors.ts';
 import { type StoreOptions, storeOptions } from '#store/options.ts';
 import { withFormatGuard } from '#store/format-guard.ts';
 import { TlsPin } from '#store/tls-pin.ts';
+import { chooseApi, refuseOtherCluster } from './api/logins.ts';
 import { auditKeyFile, openOperatorChain } from './audit-key.ts';
 import { addCertCommands } from './commands/cert/index.ts';
 import { addClusterCommands } from './commands/cluster/index.ts';
-import { type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
+import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext, type Terminal } from './context.ts';
 import { allKinds } from '#ops/records/kinds.ts';
 import { addAuditCommands } from './commands/audit/index.ts';
 import { addAuthCommands } from './commands/auth.ts';
 import { addNodeCommands } from './commands/node/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings, stateDirectory } from './options.ts';
 import { addStoreCommands, explainDenied } from './commands/store/index.ts';
-import type { Action, DirectAction, StoreAction } from './command.ts';
+import type { Action, ActionWith, DirectAction, StoreAction } from './command.ts';
 import { addAlertCommands } from './commands/alert.ts';
 import { addApplyCommands } from './commands/apply.ts';
 import { addDebugCommand, type Streams } from './commands/debug/index.ts';
@@ -39,6 +40,7 @@ import { addGrantCommands } from './commands/grant.ts';
 import { addImageCommands } from './commands/image.ts';
 import { addInitCommand } from './commands/init.ts';
 import { addInstallCommands, type InstallHost } from './commands/install/command.ts';
+import { addLoginCommands } from './commands/login.ts';
 import { addMeshCommands } from './commands/mesh.ts';
 import { addPolicyCommands } from './commands/policy.ts';
 import { addJobCommands } from './commands/job.ts';
@@ -81,6 +83,8 @@ export interface Host {
   streams: Streams;
   /** The operator: `user@host`. */
   operator: string;
+  /** Commands use the store, even if the operator has logged in to an API. */
+  isDirect?: boolean;
   /** Fires on SIGINT and SIGTERM. */
   signal: AbortSignal;
   /** Replaces this process with another program of PhotonCloud. */
@@ -166,9 +170,20 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   return { ...context, store: { ...context.store, close }, learnEndpoints: learn };
 }
 
+/** Undefined if the operator uses the store directly. */
+async function openChosenApi(flags: GlobalFlags, host: Host) {
+  const chosen = host.isDirect ? undefined : await chooseApi(flags, host.env);
+  return chosen && (await import('./api/open.ts')).openApi(chosen, flags, host);
+}
+
+/** After a login, a command that needs the store must not act on the other cluster of a configuration file. */
+async function checkDirect(flags: GlobalFlags, { env, isDirect }: Host): Promise<void> {
+  if (!isDirect) await refuseOtherCluster(flags, env);
+}
+
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
-  const direct: DirectAction =
+  const onStore: DirectAction =
     (run, storeOf) =>
     async (...given) => {
       const command = given.at(-1) as Command;
@@ -186,6 +201,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
     (run) =>
     async (...given) => {
       const command = given.at(-1) as Command;
+      await checkDirect(command.optsWithGlobals(), host);
       const context = await openStore(command.optsWithGlobals(), host);
       try {
         ran(await run(context, ...given));
@@ -195,7 +211,20 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  const action: DirectAction = (run, storeOf) => direct(run, storeOf);
+  const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
+  const direct: DirectAction =
+    (run, storeOf) =>
+    async (...given) => {
+      await checkDirect(flagsOf(given), host);
+      return onStore(run, storeOf)(...given);
+    };
+  const action: ActionWith<Context> =
+    (run, storeOf) =>
+    async (...given) => {
+      const context = await openChosenApi(flagsOf(given), host);
+      if (!context) return onStore(run, storeOf)(...given);
+      ran(await run(context, ...given).finally(context.close));
+    };
   return { action: Object.assign(action, { direct }), storeAction };
 }
 
@@ -204,7 +233,7 @@ function installHostOf(host: Host, open: Open, ran: (code: number) => void): Ins
     ...host,
     ran,
     open: (flags, other) => open(flags, { ...host, ...other }),
-    execute: (other) => execute({ ...host, ...other }, open),
+    execute: (other) => execute({ ...host, ...other, isDirect: true }, open),
   };
 }
 
@@ -214,9 +243,10 @@ function rootCommand(host: Host) {
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
     .description('manage a PhotonCloud cluster')
     .version(version, '--version')
+    .option('--context <name>', 'use the API of this login (PHOTONCLOUD_CONTEXT)')
     .option('--endpoints <urls>', 'store endpoints, separated by commas (PHOTONCLOUD_ENDPOINTS)')
     .option('--cluster <id>', 'cluster id (PHOTONCLOUD_CLUSTER)')
-    .option('--ca-file <file>', 'CA certificate of the store (PHOTONCLOUD_CA_FILE)')
+    .option('--ca-file <file>', 'CA certificate of the store or the API (PHOTONCLOUD_CA_FILE)')
     .option('--cert-file <file>', 'client certificate (PHOTONCLOUD_CERT_FILE)')
     .option('--key-file <file>', 'key of the client certificate (PHOTONCLOUD_KEY_FILE)')
     .option('--username <name>', 'user of the store (PHOTONCLOUD_USERNAME)')
@@ -238,6 +268,7 @@ function rootCommand(host: Host) {
 function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const program = rootCommand(host);
   const { action, storeAction } = runners(host, open, ran);
+  addLoginCommands(program, host, ran);
   addGetCommand(program, action);
   addWatchCommand(program, action);
   addDescribeCommand(program, action);
@@ -256,7 +287,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addAuditCommands(program, action);
   addAuthCommands(program, action);
   addLogsCommand(program, action);
-  addPortForwardCommand(program, action.direct);
+  addPortForwardCommand(program, action);
   addTopCommand(program, action);
   addVolumeCommands(program, action);
   addImageCommands(program, action, host.env);
@@ -285,6 +316,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addCompletionCommands(program, {
     ...host,
     open: (flags) => openStore(flags, host),
+    openApi: (flags, signal) => openChosenApi(flags, { ...host, signal }),
     parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
   addDevCommand(program, host, ran);

@@ -7,6 +7,6 @@ import type { StackContext } from './stacks/directories.ts';
 export type CallerPorts<Channel> = Partial<
   Pick<StackContext, 'directories'> &
     Pick<ImagesContext, 'findImage'> &
-    Pick<OneOffContext<Channel>, 'converse'> &
+    Pick<OneOffContext<Channel>, 'attach' | 'converse'> &
     Pick<DoctorContext, 'local' | 'fetchRoute'>
 >;

@@ -32,7 +32,7 @@ test('the document has each route for people, with an id of its own', () => {
   );
   assert.equal(new Set(routes.map(({ operationId }) => operationId)).size, routes.length);
   // One route for each method passes all requests on to agents.
-  const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*')));
+  const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace('{id}', ':id')));
   const served = api.apis[0]?.routes.filter((line) => line.includes(' /v1/')) ?? [];
   assert.ok(served.length > 100);
   assert.deepEqual(

@@ -1,5 +1,5 @@
 // The routes that are not operations, as OpenAPI describes them.
-import { changesPath, mediaTypes } from '#api/people-protocol.ts';
+import { answerPath, changesPath, controllersPath, mediaTypes, portsHeader } from '#api/people-protocol.ts';
 import type { Schema } from '#model/validation/schema.ts';
 
 /** The keywords that the document uses. */
@@ -180,6 +180,22 @@ const agents: Row[] = [
   ],
 ];
 
+const clients: Row[] = [
+  [
+    `GET ${controllersPath}`,
+    'listControllers',
+    'The controllers at which a client can continue, and the CAs of their certificates.',
+    answer('The cluster.', objectOf({ cluster_id: text, controllers: { type: 'array', items: text }, roots_pem: text })),
+  ],
+  [
+    `POST ${answerPath('{id}')}`,
+    'answerQuestion',
+    `Answers a line with a \`question\` about the client's directories or images. Only a request with the header \`${portsHeader}\` gets such lines.`,
+    done('The operation continues.'),
+    body(objectOf({ value: {}, error: object }, [])),
+  ],
+];
+
 function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {
   return rows.map(([route, operationId, description, responses, more]) => {
     const inPath = [...route.matchAll(/\{(\w+)\}/g)].map(
@@ -198,6 +214,7 @@ export const otherRoutes: readonly [string, Route][] = [
   ...routesOf('Changes', [changes]),
   ...routesOf('Logins', logins, { security: [] }),
   ...routesOf('Logins', passkeys),
+  ...routesOf('Clients', clients),
   ...routesOf('Agents', agents),
   ...routesOf('Documentation', about, { security: [] }),
 ];

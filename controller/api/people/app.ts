@@ -11,6 +11,7 @@ import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import type { ContextParts } from './context.ts';
+import { addControllersRoute, type ControllersOptions } from './controllers.ts';
 import { apiErrorOf } from './errors.ts';
 import { addLoginRoutes, type LoginOptions } from './logins.ts';
 import { addOidcRoutes } from './oidc.ts';
@@ -20,7 +21,7 @@ import { addRelayRoutes } from './person-agents.ts';
 import { addPasskeyRoutes } from './passkeys.ts';
 import { addSecretRoutes } from './secret-routes.ts';
 
-interface AppOptions extends Omit<ContextParts, 'owners'>, CallersOptions, Pick<LoginOptions, 'vault'> {
+interface AppOptions extends Omit<ContextParts, 'owners'>, CallersOptions, ControllersOptions, Pick<LoginOptions, 'vault'> {
   /** They have their own callers and errors. */
   machineRoutes: FastifyPluginAsync;
 }
@@ -71,6 +72,7 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
     throw new PhotonError('not_found', `the API has no such path for ${method}`, { next: 'See its documentation: /v1/docs' });
   });
   addOperationRoutes(app, options);
+  addControllersRoute(app, options);
   addChangesRoute(app, options);
   addRelayRoutes(app, options);
   addDocumentRoutes(app);

@@ -9,6 +9,7 @@ import type { OpContext } from '#ops/context.ts';
 import type { CredentialsContext } from '#ops/credentials.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
 import type { Credentials } from '#store/credentials.ts';
 import { Turns } from '#platform/time/time-slices.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body.ts';
@@ -45,6 +46,7 @@ export function contextFor(parts: ContextParts, { holder, origin, person, signal
     signal,
     giveWay,
     operator: person.name,
+    ...inspectorFor(parts, person),
     openAgents: () => Promise.resolve(agentsOf(parts, person)),
     openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
@@ -52,4 +54,10 @@ export function contextFor(parts: ContextParts, { holder, origin, person, signal
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };
+}
+
+/** As the store itself: it names all people only to an admin. A person who is limited to stacks learns nothing about it. */
+function inspectorFor({ inspector }: ContextParts, person: Person): Pick<OpContext, 'inspector'> {
+  if (!inspector || !hasRole(person, 'viewer')) return {};
+  return { inspector: { ...inspector, ...(!hasRole(person, 'admin') && { people: () => Promise.resolve([]) }) } };
 }

@@ -2,8 +2,9 @@
 // Guarantees: an operation runs only for a person with its role. It continues to its end if the client disconnects; only waits and streams
 // end then. Progress is produced no faster than the client reads it.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { mediaTypes, nextCursorHeader, type OperationLine, operationPath } from '#api/people-protocol.ts';
+import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
+import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
@@ -16,6 +17,7 @@ import { runOnlyOnce } from './idempotency.ts';
 import { checkInput } from './input.ts';
 import { type PageQuery, readPage } from './pages.ts';
 import { seeRoles } from './person-store.ts';
+import { Questions } from './questions.ts';
 import { ResponseStream } from './response-stream.ts';
 
 export interface OperationsOptions extends ContextParts {
@@ -32,6 +34,7 @@ const largestBodyBytes = 8 * 1024 * 1024;
 
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
+  const questions = new Questions(app, options);
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
       await callers.admit(request, reply);
@@ -40,24 +43,30 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
     };
     app.post(operationPath(name), { onRequest: authorize, bodyLimit: largestBodyBytes }, (request, reply) =>
       request.headers.accept?.includes(mediaTypes.lines)
-        ? sendLines(name, request, reply, options)
+        ? sendLines(name, request, reply, { ...options, questions })
         : sendResult(name, request, reply, options),
     );
   }
 }
 
 async function sendResult(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {
-  const result = await answer(name, request, reply, options, () => Promise.resolve());
+  const result = await answer(name, request, reply, options, { onProgress: () => Promise.resolve() });
   await reply.type('application/json').send(JSON.stringify(result));
 }
 
-async function sendLines(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {
+async function sendLines(
+  name: OperationName,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  options: OperationsOptions & { questions: Questions },
+): Promise<void> {
   const stream = new ResponseStream(reply, { type: mediaTypes.lines, keepAlive: '\n' }, options.clock);
   const send = async (line: OperationLine): Promise<void> => {
     if (!stream.write(`${JSON.stringify(line)}\n`)) await stream.drained();
   };
+  const ports = options.questions.portsOf(request.headers[portsHeader], options.callers.of(request), send);
   try {
-    await send({ result: await answer(name, request, reply, options, (progress) => send({ progress })) });
+    await send({ result: await answer(name, request, reply, options, { ports, onProgress: (progress) => send({ progress }) }) });
   } catch (thrown) {
     if (!stream.hasBegun) throw thrown;
     await send({ error: apiErrorOf(thrown, request, options.log) });
@@ -72,11 +81,11 @@ async function answer(
   request: FastifyRequest,
   reply: FastifyReply,
   options: OperationsOptions,
-  onProgress: (progress: unknown) => Promise<void>,
+  { onProgress, ports }: { onProgress: (progress: unknown) => Promise<void>; ports?: CallerPorts<unknown> },
 ): Promise<unknown> {
   const { changes, isSecret }: OperationRule = operationRules[name];
   const caller = options.callers.of(request);
-  const context = contextFor(options, caller);
+  const context = { ...contextFor(options, caller), ...ports };
   const input = request.body === undefined ? {} : request.body;
   checkInput(name, input);
   const run = async (within: PersonContext): Promise<unknown> => {

@@ -198,12 +198,11 @@ async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'
   });
   let errors = '';
   const tunnels = new Tunnels({
-    clusterId: 'demo',
     agents: {
       openTunnel: (node, asked, signal) => openChannel(request(node, tunnelPath(asked), signal)),
       checkTunnel: async (node, asked, signal) => void (await readItems(request(node, tunnelPath(asked), signal)).next()),
     },
-    mirror,
+    instances: () => [...mirror.entries(prefixOf('demo', 'instance', service))].map(({ value }) => JSON.parse(String(value))),
     destination: { service },
   });
   await tunnels.check(undefined, new AbortController().signal);

@@ -159,6 +159,8 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
   'POST /v1/logout': 'it checks a proof of its own',
   'POST /v1/passkeys/options': { '/v1/passkeys/options': ofPeople },
   'POST /v1/passkeys': { '/v1/passkeys': ofPeople },
+  'GET /v1/controllers': { '/v1/controllers': ofPeople },
+  'POST /v1/answers/:id': { '/v1/answers/1': ofPeople },
   'GET /v1/changes': { '/v1/changes': ofPeople },
   'GET /v1/nodes/:node/*': {
     [`/v1/nodes/n/logs/${web}`]: { role: 'viewer', stacks: ownStack },

@@ -3,11 +3,11 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { CallerPorts } from '#ops/caller.ts';
 import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
 import { type Action, idArgument, onService } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, withConsent } from '#cli/host-access.ts';
+import type { Ports } from '#cli/operations.ts';
 import type { Environment } from '#cli/options.ts';
 import { follow, printsData, printWarnings } from '#cli/output/result.ts';
 import { converse, type Streams, terminalOf } from './debug/index.ts';
@@ -36,7 +36,7 @@ export function addRunCommand(program: Command, action: Action, { env, streams }
         try {
           return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
         } catch (thrown) {
-          if (!(thrown instanceof NotAttached)) throw thrown;
+          if (!NotAttached.is(thrown)) throw thrown;
           printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
           return run(context, input, allowHostAccess);
         }
@@ -50,12 +50,7 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
-async function run(
-  context: Context,
-  input: Omit<OneOffInput, 'id'>,
-  allowHostAccess: boolean,
-  ports?: CallerPorts<WebSocket>,
-): Promise<number> {
+async function run(context: Context, input: Omit<OneOffInput, 'id'>, allowHostAccess: boolean, ports?: Ports): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
   const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>

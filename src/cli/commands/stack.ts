@@ -1,13 +1,13 @@
 // stack deploy|list|status|delete: manages services that are deployed together, from compose files.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/errors.ts';
-import type { CallerPorts } from '#ops/caller.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
 import { isDone } from '#ops/stacks/state.ts';
 import { type Action, waitFlag } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/host-access.ts';
 import { withLocalDocker } from '#cli/local-docker.ts';
+import type { Ports } from '#cli/operations.ts';
 import type { Environment } from '#cli/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
@@ -86,7 +86,7 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     );
 }
 
-async function preview(context: Context, input: DeployInput, ports: CallerPorts<unknown>): Promise<number> {
+async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {
   const { terminal } = progressContext(context);
   const result = await followCompose(terminal, context.ops.diffStack(input, ports));
   if (!result) return exitCodes.invalid;
@@ -98,7 +98,7 @@ async function preview(context: Context, input: DeployInput, ports: CallerPorts<
 async function deploy(
   context: Context,
   input: DeployInput,
-  ports: CallerPorts<unknown>,
+  ports: Ports,
   { timeoutMs, ...flags }: GrantFlags & { timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);

@@ -68,6 +68,7 @@ export function ctlWith(
     operator,
     signal,
     streams,
+    isDirect: true,
     stdin: () => Promise.resolve(Buffer.from(input)),
     become: () => Promise.resolve(),
   };

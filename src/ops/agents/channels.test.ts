@@ -1,11 +1,10 @@
 // The choice of instances for tunnels and terminals.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf } from '#model/keys.ts';
 import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { findDebugInstance, withDebugChannel } from './debug.ts';
-import { findTunnelDestination, withTunnels } from './tunnels.ts';
+import { findTunnelDestination } from './tunnels.ts';
 
 async function cluster() {
   const agents = new MemoryAgents({ b: {} });
@@ -13,34 +12,6 @@ async function cluster() {
   await putWebOn(context, 'a', 'b');
   return { agents, context };
 }
-
-test('a tunnel avoids an instance that failed, and follows the instances of its service', async (t) => {
-  const { agents, context } = await cluster();
-  const checks = t.mock.method(agents, 'checkTunnel');
-  const destination = await findTunnelDestination(context, { subject: 'web', ports: [{}] });
-  await withTunnels(
-    context,
-    destination,
-    () => undefined,
-    async (tunnels) => {
-      await tunnels.check(80, context.signal);
-      await tunnels.check(81, context.signal);
-      for (const id of ['web-a', 'web-b'])
-        await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'web', id) }]);
-      await context.clock.advance(0);
-      await assert.rejects(tunnels.check(80, context.signal), { message: 'no instance of web is ready' });
-    },
-  );
-  assert.deepEqual(
-    checks.mock.calls.map(({ arguments: [, { instanceId, port }] }) => [instanceId, port]),
-    [
-      ['web-a', undefined],
-      ['web-b', undefined],
-      ['web-b', 81],
-    ],
-  );
-  assert.equal(agents.opened, 0);
-});
 
 test('a tunnel to an invalid port is refused', async () => {
   const { context } = await cluster();

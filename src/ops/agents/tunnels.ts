@@ -2,17 +2,13 @@
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
 import { hasEveryPort } from '#model/defaults.ts';
-import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance } from '#model/generated.ts';
-import { prefixOf } from '#model/keys.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseIds } from '#ops/records/kinds.ts';
 import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/records/read.ts';
-import { type StoreEvent, withMirror } from '#ops/stream.ts';
 import { chooseInstance, isReady } from '#plan/tunnel/choice.ts';
-import type { Mirror } from '#store/mirror.ts';
-import { type Agents, type AgentsContext, whenAborted, withAgents } from './context.ts';
+import type { Agents } from './context.ts';
 
 /** Where tunnels lead. */
 export interface TunnelDestination {
@@ -71,25 +67,10 @@ async function destinationOf(context: OpContext, text: string): Promise<TunnelDe
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, { expected: 'SERVICE or INSTANCE' });
 }
 
-/** Follows the instances of the destination while `use` runs. Does not call it if the signal fires first. Throws `api_denied`. */
-export function withTunnels<Channel>(
-  context: AgentsContext<Channel>,
-  destination: TunnelDestination,
-  emit: (event: StoreEvent) => void,
-  use: (tunnels: Tunnels<Channel>) => Promise<void>,
-): Promise<void> {
-  const { clusterId, signal } = context;
-  return withMirror(context, [prefixOf(clusterId, 'instance', destination.service)], emit, async (mirror) => {
-    await Promise.race([mirror.ready, whenAborted(signal)]);
-    if (!signal.aborted) await withAgents(context, (agents) => use(new Tunnels({ clusterId, agents, mirror, destination })));
-  });
-}
-
 interface TunnelsOptions<Channel> {
-  clusterId: string;
   agents: Pick<Agents<Channel>, 'checkTunnel' | 'openTunnel'>;
-  /** Has the instances of the service. */
-  mirror: Mirror;
+  /** Those that the service has now. */
+  instances: () => readonly ServiceInstance[];
   destination: TunnelDestination;
 }
 
@@ -147,13 +128,9 @@ export class Tunnels<Channel> {
 
   /** An instance that the operator has named is used in any state. */
   #candidates(): ServiceInstance[] {
-    const { clusterId, destination, mirror } = this.#options;
-    const all = [...mirror.entries(prefixOf(clusterId, 'instance', destination.service))].flatMap((kv) => {
-      const parsed = parseEntry(clusterId, kv);
-      return parsed?.ok && parsed.kind === 'instance' ? [parsed.entry.record] : [];
-    });
+    const { destination, instances } = this.#options;
     const { instance } = destination;
-    return all.filter((one) => (instance === undefined ? isReady(one) : one.instance_id === instance));
+    return instances().filter((one) => (instance === undefined ? isReady(one) : one.instance_id === instance));
   }
 
   #noInstance(): PhotonError {

@@ -35,13 +35,20 @@ export type OneOffEvent = LogEvent | WarningEvent;
 /** The command has not started, because a role, a policy or the driver allows no connection to it. It can still run without `attach`. */
 export class NotAttached extends PhotonError {
   constructor(why: string) {
-    super('unsupported', why);
+    super('unsupported', why, { where: 'attach' });
+  }
+
+  /** Also if it has come through the API. */
+  static is(thrown: unknown): thrown is PhotonError {
+    return thrown instanceof PhotonError && thrown.code === 'unsupported' && thrown.where === 'attach';
   }
 }
 
 export type OneOffInput = OneOff & Consent & { service: string };
 
 export interface OneOffContext<Channel> extends AgentsContext<Channel> {
+  /** Connects to the container in place of the agents of the context. Throws as `openDebug`. */
+  attach?: (task: PlacedInstance) => Promise<Channel>;
   /** For `attach`: speaks `src/api/debug-protocol.ts`, and returns the exit code. */
   converse?: (channel: Channel) => Promise<number | undefined>;
 }
@@ -154,7 +161,7 @@ async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun):
 
 /** Undefined if the run has ended before its container was ready, or the signal fired. Throws `NotAttached` only for a refusal. */
 async function* connect<Channel>(
-  context: OpContext,
+  context: OneOffContext<Channel>,
   agents: Agents<Channel>,
   created: JobRun,
 ): AsyncGenerator<OneOffEvent, Channel | undefined> {
@@ -165,7 +172,7 @@ async function* connect<Channel>(
   const ask = async (): Promise<Channel | PhotonError | undefined> => {
     for (let tries = 1; !signal.aborted; ) {
       try {
-        if (task) return await agents.openDebug(task, context.signal);
+        if (task) return await (context.attach?.(task) ?? agents.openDebug(task, context.signal));
       } catch (thrown) {
         const error = asPhotonError(thrown);
         if (error.code !== 'not_found' && !signal.aborted) return error;

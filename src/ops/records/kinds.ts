@@ -57,7 +57,7 @@ export function refuseSecrets(kind: Kind): void {
   if (kind === 'credential')
     throw new PhotonError('unsupported', 'tokens, sessions and passkeys have their own commands; nothing was changed', {
       where: kind,
-      next: 'See: photoncloud-ctl token --help',
+      next: 'See: photoncloud-ctl token list',
     });
   if (kind !== 'secret' && kind !== 'secret-value') return;
   throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {

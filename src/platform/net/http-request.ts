@@ -1,6 +1,6 @@
 // The HTTP/1.1 client of all programs. Only src/client, the library for apps, and Docker's own library make requests without it.
 // Guarantees: each function ends by its deadline, which includes name lookup, connecting, a proxy's tunnel and the TLS handshake; a response
-// over its limit fails; a failure closes the connection, and no connection is reused.
+// over its limit fails; a failure closes the connection, and only the caller's own `agent` reuses one.
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { Duplex } from 'node:stream';

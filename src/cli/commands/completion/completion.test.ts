@@ -94,9 +94,12 @@ test('completion waits less than a second for the store, unless the user sets a 
   const timeouts: unknown[] = [];
   for (const [at, timeout] of [undefined, '5s'].entries()) {
     const env = { ...sample.env, XDG_CACHE_HOME: join(sample.dir, `timeout-${at}`), PHOTONCLOUD_COMPLETION_TIMEOUT: timeout };
-    await idsOf('node', { timeout: '1h' }, env, (flags) => {
-      timeouts.push(flags.timeout);
-      return Promise.reject(new Error('no store'));
+    await idsOf('node', { timeout: '1h' }, env, {
+      open: (flags) => {
+        timeouts.push(flags.timeout);
+        return Promise.reject(new Error('no store'));
+      },
+      openApi: () => assert.fail('there is no login'),
     });
   }
   assert.deepEqual(timeouts, ['800ms', '5s']);

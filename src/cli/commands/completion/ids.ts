@@ -6,15 +6,20 @@ import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { parseDuration } from '#model/duration.ts';
 import { parseEntry } from '#model/entry.ts';
 import type { Service } from '#model/generated.ts';
 import { parseKey, prefixOf } from '#model/keys.ts';
 import { isUsable, secretName } from '#model/secrets.ts';
-import type { StoreContext } from '#cli/context.ts';
+import { chooseApi } from '#cli/api/logins.ts';
+import type { Context, StoreContext } from '#cli/context.ts';
 import { cacheDirectory, clusterOf, type Environment, type GlobalFlags, resolveSettings } from '#cli/options.ts';
 import type { Records } from './line.ts';
 
-export type OpenStore = (flags: GlobalFlags) => Promise<StoreContext>;
+export interface Openers {
+  open: (flags: GlobalFlags) => Promise<StoreContext>;
+  openApi: (flags: GlobalFlags, signal: AbortSignal) => Promise<(Context & { close: () => Promise<void> }) | undefined>;
+}
 
 const freshMs = 10_000;
 /** For a distant store, users can set PHOTONCLOUD_COMPLETION_TIMEOUT. */
@@ -23,13 +28,20 @@ const storeTimeout = '800ms';
 /** A shell would execute parts of other ids, and anyone who can write to the store can choose them. */
 const harmless = /^[\w.:@%+,/-]+$/;
 
-export async function idsOf(records: Records, flags: GlobalFlags, env: Environment, open: OpenStore): Promise<string[]> {
+export async function idsOf(records: Records, flags: GlobalFlags, env: Environment, { open, openApi }: Openers): Promise<string[]> {
+  const timeout = env['PHOTONCLOUD_COMPLETION_TIMEOUT'] ?? storeTimeout;
+  const digestOf = (value: object): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
   try {
+    const chosen = await chooseApi(flags, env);
+    if (chosen)
+      return await cached(join(cacheDirectory(env), `ids-${digestOf(chosen)}-${records}`), async () => {
+        const api = await openApi(flags, AbortSignal.timeout(parseDuration(timeout, 'PHOTONCLOUD_COMPLETION_TIMEOUT')));
+        return api ? (await ask(api, records).finally(api.close)).filter((id) => harmless.test(id)) : [];
+      });
     const settings = await resolveSettings(flags, env);
     const clusterId = clusterOf(settings);
-    const context = createHash('sha256').update(JSON.stringify(settings)).digest('hex').slice(0, 16);
-    return await cached(join(cacheDirectory(env), `ids-${clusterId}-${context}-${records}`), async () => {
-      const { store } = await open({ ...flags, timeout: env['PHOTONCLOUD_COMPLETION_TIMEOUT'] ?? storeTimeout });
+    return await cached(join(cacheDirectory(env), `ids-${clusterId}-${digestOf(settings)}-${records}`), async () => {
+      const { store } = await open({ ...flags, timeout });
       try {
         return (await read(store, clusterId, records)).filter((id) => harmless.test(id));
       } finally {
@@ -41,6 +53,13 @@ export async function idsOf(records: Records, flags: GlobalFlags, env: Environme
   }
 }
 
+async function ask({ ops }: Context, records: Records): Promise<string[]> {
+  if (records === 'stack') return (await ops.listStacks()).map(({ stack }) => stack);
+  if (records === 'secret') return (await ops.listSecrets({})).map(({ name, stack }) => (stack ? `${stack}/${name}` : name));
+  return (await ops.listRecords({ kind: records })).map(({ id }) => id);
+}
+
+/** Only keys, if they are enough. */
 async function read(store: StoreContext['store'], clusterId: string, records: Records): Promise<string[]> {
   const isWhole = records === 'job' || records === 'stack';
   const kind = isWhole ? 'service' : records;

@@ -2,14 +2,13 @@
 import { Argument, type Command } from '@commander-js/extra-typings';
 import type { Terminal } from '#cli/context.ts';
 import type { Environment, GlobalFlags } from '#cli/options.ts';
-import { idsOf, type OpenStore } from './ids.ts';
+import { idsOf, type Openers } from './ids.ts';
 import { continuationOf } from './line.ts';
 import { scripts } from './scripts.ts';
 
-interface Completion {
+interface Completion extends Openers {
   env: Environment;
   terminal: Terminal;
-  open: OpenStore;
   /** Builds another copy of the program, which prints nothing. */
   parser: () => Command<[], GlobalFlags>;
 }
@@ -27,7 +26,7 @@ export function addCompletionCommands(program: Command, completion: Completion):
     .action(async (words) => out((await complete(words, completion)).map((line) => `${line}\n`).join('')));
 }
 
-async function complete(line: readonly string[], { env, open, parser }: Completion): Promise<string[]> {
+async function complete(line: readonly string[], { env, parser, ...openers }: Completion): Promise<string[]> {
   const program = parser();
   const words = line.map((word) => word.replace(/^~(?=\/)/, env['HOME'] ?? '~'));
   let continuation;
@@ -40,7 +39,7 @@ async function complete(line: readonly string[], { env, open, parser }: Completi
   const { start, words: known, idsOf: records, paths } = continuation;
   if (paths) return [`:${paths}`];
   const typed = (line.at(-1) ?? '').replace(/^["']/, '');
-  const ids = records === undefined ? [] : await idsOf(records, program.opts(), env, open);
+  const ids = records === undefined ? [] : await idsOf(records, program.opts(), env, openers);
   const found = new Map([
     ...known.map(({ text, help = '' }) => [start + text, help] as const),
     ...ids.map((id) => [upToSlash(start + id, typed.length), ''] as const),

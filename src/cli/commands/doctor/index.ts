@@ -13,6 +13,7 @@ import type { Environment } from '#cli/options.ts';
 import type { Context } from '#cli/context.ts';
 import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from './agent.ts';
 import { gatherAuthorities } from './ca-directory.ts';
+import type { LocalFacts } from '#ops/doctor/diagnose.ts';
 import { known } from '#ops/doctor/known.ts';
 import { servesOneUser } from './machine.ts';
 import { fetchRoute } from './routes.ts';
@@ -49,7 +50,22 @@ export function addDoctorCommand(program: Command, action: Action, env: Environm
 }
 
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
+  const { terminal } = context;
+  const local = await localFacts(context, requested, options);
+  if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
+  const findings = await context.ops.diagnoseCluster({ topics: requested }, { ...(local && { local }), fetchRoute });
+  printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
+  return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
+}
+
+/** Undefined through the API: the facts about this machine's keys stay here. */
+async function localFacts(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<LocalFacts | undefined> {
   const { endpoints, terminal } = context;
+  if (endpoints.length === 0) {
+    if (existsSync(defaultConfigFile) || (options.agentConfig ?? options.caDir) !== undefined)
+      terminal.err('this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n');
+    return undefined;
+  }
   const caDir = options.caDir ?? usualCaDir;
   const [agent, authorities] = await Promise.all([
     known(() => agentFacts(context, requested, options)),
@@ -57,11 +73,7 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
       ? known(async () => gatherAuthorities(caDir, await readPassphrase(options.env)))
       : undefined,
   ]);
-  const local = { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
-  if (requested.includes('ingress')) terminal.err('fetching each route through each ingress node\n');
-  const findings = await context.ops.diagnoseCluster({ topics: requested }, { local, fetchRoute });
-  printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
-  return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
+  return { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
 }
 
 async function agentFacts(

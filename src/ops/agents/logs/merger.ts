@@ -7,7 +7,7 @@ import type { StoreEvent } from '#ops/stream.ts';
 import { type LogSource, nextSource } from '#plan/logs/order.ts';
 
 /** `text` is as the app wrote it, with any control characters. `cut`: the rest of the line is missing. `dropped`: lines are missing here. */
-export type OutputEvent = PlacedInstance & ({ type: 'line'; time: string; text: string; cut?: true } | { type: 'dropped' });
+export type OutputEvent = PlacedInstance & ({ type: 'line'; time: string; text: string; cut?: true; at?: string } | { type: 'dropped' });
 
 /** Events about the reading itself. Each `message` is for people. */
 export type ReadingEvent =
@@ -49,7 +49,7 @@ export class LogMerger {
   }
 
   /** Lines of other instances wait for the first line of this one, until it is live or closed. */
-  open(instance: PlacedInstance): MergerInput {
+  open(instance: PlacedInstance, hasPositions = false): MergerInput {
     const source: Source = { next: undefined, nextMs: undefined, isLive: false };
     this.#sources.add(source);
     // A mark for missing lines has no time of its own.
@@ -65,7 +65,7 @@ export class LogMerger {
           return taken();
         }
         if ('time' in item) lastMs = parseTimestamp(item.time) ?? 0;
-        source.next = { event: eventOf(instance, item), taken };
+        source.next = { event: { ...eventOf(instance, item), ...(hasPositions && 'at' in item && { at: item.at }) }, taken };
         source.nextMs = lastMs;
         this.#wake();
       });

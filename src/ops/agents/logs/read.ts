@@ -26,6 +26,8 @@ export interface LogsInput {
   sinceMs?: number | undefined;
   /** Only so many of the last lines of each instance. */
   tail?: number | undefined;
+  /** With it, each line has its position as `at`. The output of the instances with these ids continues after these positions. */
+  after?: Readonly<Record<string, string>> | undefined;
 }
 
 /**
@@ -49,7 +51,7 @@ export async function* readLogs(context: AgentsContext, input: LogsInput): Async
       await Promise.race([mirror.ready, whenAborted(signal)]);
       if (signal.aborted) return true;
       const options = { context: { ...context, signal }, mirror, merger, subjects, query, previous: input.previous === true };
-      return withAgents(context, (agents) => new LogReader({ ...options, agents }).run());
+      return withAgents(context, (agents) => new LogReader({ ...options, agents, after: input.after }).run());
     },
   );
   const ended = Promise.allSettled([reading]).then(() => merger.end());
@@ -64,7 +66,9 @@ export async function* readLogs(context: AgentsContext, input: LogsInput): Async
 
 const subjectForms = 'SERVICE, INSTANCE, job-run/JOB/RUN or node/ID';
 
-function queryOf({ follow, grep, sinceMs, tail }: LogsInput): LogQuery {
+function queryOf({ after = {}, follow, grep, sinceMs, tail }: LogsInput): LogQuery {
+  if (Object.values(after).some((at) => invalidParameterOf({ follow: false, after: at })))
+    throw new PhotonError('invalid_argument', 'after is invalid', { expected: 'the at of a line for each instance' });
   const query = {
     follow: follow === true,
     ...(grep !== undefined && { grep }),

@@ -27,6 +27,8 @@ export interface ReaderOptions {
   query: LogQuery;
   /** Instances that are gone, instead of those that exist. */
   previous: boolean;
+  /** As in the input of `readLogs`. */
+  after: Readonly<Record<string, string>> | undefined;
 }
 
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
@@ -116,18 +118,24 @@ export class LogReader {
   }
 
   #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {
-    const { context, merger } = this.#options;
+    const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
     const key = keyOf(context.clusterId, 'instance', service, instance_id);
     const name = `${node_id} ${key}`;
     if (this.#reading.has(name)) return;
     merger.report({ type: 'instance', ...instance, merged: this.#isMerged });
-    const source = merger.open(instance);
+    const source = merger.open(instance, after !== undefined);
+    const position = after && Object.hasOwn(after, instance_id) ? after[instance_id] : undefined;
     const fail = (thrown: unknown): void => {
       this.#failed = true;
       merger.report({ type: 'failed', ...instance, message: `${instance_id}: ${asPhotonError(thrown).explain()}` });
     };
-    this.#reading.set(name, this.#read(instance, key, query, source).catch(fail).finally(source.close));
+    this.#reading.set(
+      name,
+      this.#read(instance, key, position === undefined ? query : continued(query, position), source)
+        .catch(fail)
+        .finally(source.close),
+    );
   }
 
   async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
@@ -148,7 +156,7 @@ export class LogReader {
             if (signal.aborted) return;
             if (!('at' in item)) continue;
             hasMore = true;
-            query = { follow: query.follow, after: item.at, ...(query.grep !== undefined && { grep: query.grep }) };
+            query = continued(query, item.at);
           }
           inTime = clock.deadline(mostSilentMs, source.live);
         }
@@ -171,6 +179,10 @@ export class LogReader {
       await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
+}
+
+function continued({ follow, grep }: LogQuery, after: string): LogQuery {
+  return { follow, after, ...(grep !== undefined && { grep }) };
 }
 
 /** The last attempts of a run's tasks, also if they have ended. */

@@ -1,0 +1,173 @@
+// Logins of photoncloud-ctl, and what it and a controller may learn about each other's machines. The API runs in this process.
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { after, before, test } from 'node:test';
+import { answerPath, mediaTypes, operationPath, portsHeader } from '#api/people-protocol.ts';
+import { Answers } from '#cli/api/answers.ts';
+import { runHere } from '#cli/testing/run.ts';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+
+let api: TestApi;
+let scratch: Scratch;
+let certificate: { certPem: string; keyPem: string };
+
+function write(name: string, text: string): string {
+  writeFileSync(join(scratch.dir, name), text);
+  return join(scratch.dir, name);
+}
+
+before(async () => {
+  [api, scratch] = await Promise.all([startTestApi(), createScratch('api-client')]);
+  certificate = await api.certificate('deployer', 'anna');
+});
+after(() => Promise.all([api.close(), scratch.close()]));
+
+async function ctl(...args: string[]) {
+  const { ended, printed } = runHere(args, { env: { HOME: scratch.dir, PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_COMPLETION_TIMEOUT: '5m' } });
+  return { code: await ended, text: printed.out + printed.err };
+}
+
+async function expect(code: number, pattern: RegExp, ...args: string[]): Promise<void> {
+  const result = await ctl(...args);
+  assert.match(result.text, pattern);
+  assert.equal(result.code, code, result.text);
+}
+
+const login = (): string[] => [
+  'login',
+  api.url(),
+  '--cert-file',
+  write('anna.crt', certificate.certPem),
+  '--key-file',
+  write('anna.key', certificate.keyPem),
+];
+const fingerprint = (): string => `sha256:${fingerprintSha256(api.authorities.root.certPem)}`;
+
+test('a login needs a confirmed CA and an accepted credential', async () => {
+  await expect(2, new RegExp(`presents the CA ${fingerprint()}[^]*nothing was sent`), ...login());
+  await expect(1, /so nothing was sent/, ...login(), '--ca-fingerprint', '0'.repeat(64));
+  await expect(2, /is not valid/, 'login', 'http://127.0.0.1:1');
+  await expect(
+    1,
+    /your token or session is unknown/,
+    'login',
+    api.url(),
+    '--ca-fingerprint',
+    fingerprint(),
+    '--token-file',
+    write('token', 'wrong'),
+  );
+  await expect(0, /there is no context/, 'context', 'list');
+});
+
+test('contexts are private files, and commands and completion use the current one until its logout', async () => {
+  await expect(0, /use the context other/, ...login(), '--ca-file', write('ca.crt', api.authorities.root.certPem), '--context', 'other');
+  await expect(0, /use the context demo/, ...login(), '--ca-fingerprint', fingerprint());
+  assert.equal(statSync(join(scratch.dir, '.config/photoncloud/contexts/demo.json')).mode & 0o777, 0o600);
+  await expect(0, /demo +\* +demo .*\nother +- +demo /, 'context', 'list');
+  await expect(0, /service\/web created/, 'apply', '-f', write('web.yaml', 'kind: Service\nname: web\nrun: {image: "web:1"}'));
+  await expect(0, /^web\t/m, '__complete', '--', 'logs', 'w');
+  await expect(2, /needs direct access to the store, and the context demo/, 'store', 'status');
+  await expect(0, /logged out/, 'logout');
+  await expect(1, /you have logged out/, 'get', 'service');
+  await expect(0, /web/, 'get', 'service', '--context', 'other');
+  await expect(0, /deleted/, 'context', 'delete', 'demo');
+  await expect(2, /there is no context demo/, 'context', 'use', 'demo');
+  await expect(0, /the context other/, 'context', 'use', 'other');
+});
+
+test('a pipeline needs only variables, and a token logs in from stdin', async () => {
+  const token = (await api.token([{ role: 'viewer', stack: 'shop' }])).authorization.replace('Bearer ', '');
+  const HOME = join(scratch.dir, 'pipeline');
+  const own = { HOME, PHOTONCLOUD_CA_FINGERPRINT: fingerprint(), PHOTONCLOUD_TIMEOUT: '5m' };
+  const asked = runHere(['auth', 'whoami'], { env: { ...own, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
+  assert.deepEqual([await asked.ended, existsSync(HOME)], [0, false], asked.printed.err);
+  assert.match(asked.printed.out, /viewer +shop/);
+  for (const args of [
+    ['login', api.url(), '--token-file', '-'],
+    ['stack', 'list'],
+  ]) {
+    const { ended, printed } = runHere(args, { env: own, input: `${token}\n` });
+    assert.equal(await ended, 0, printed.err);
+  }
+});
+
+test('a change that needs a grant lists its requests, as with direct access', async () => {
+  const file = write('host.yaml', 'kind: Service\nname: host\nrun: {image: "web:1", network: host}');
+  await expect(2, /service\/host asks for access[^]*only an operator can grant it/, 'apply', '-f', file);
+});
+
+const bundleOf = (text: string, more: Partial<ComposeBundle> = {}): ComposeBundle => ({
+  names: ['compose.yaml'],
+  directory: scratch.dir,
+  env_files: [],
+  profiles: [],
+  variables: {},
+  ...more,
+  files: { [join(scratch.dir, 'compose.yaml')]: { kind: 'file', text }, ...more.files },
+});
+const withData = (more: Partial<ComposeBundle> = {}): ComposeBundle =>
+  bundleOf('services: {a: {image: a, volumes: ["./:/data:ro"]}}', { files: { [scratch.dir]: { kind: 'directory' } }, ...more });
+
+test("a bundle that names the controller's files gets none of them", async () => {
+  const [env, other] = [write('own.env', 'LEAK=sesame'), write('own.yaml', 'services: {b: {image: sesame}}')];
+  const levels = Array.from({ length: 12 }, (_, at) => `x-${at + 1}: &a${at + 1} [${`*a${at},`.repeat(9)}]`);
+  const node = JSON.parse(readFileSync(new URL('../../../schemas/node.json', import.meta.url), 'utf8')).examples[0];
+  await api.put(keyOf('demo', 'node', node.node_id), { ...node, machine_id: 'a'.repeat(32) });
+  const bundles = [
+    bundleOf(`services: {a: {image: a, env_file: ${env}}}`),
+    bundleOf(`services: {a: {image: a, env_file: ${env}}}`, { files: { [env]: { kind: 'file' } } }),
+    bundleOf('services: {a: {image: "a:${LEAK:?}"}}', { env_files: [env] }),
+    bundleOf(`include: [${other}]\nservices: {a: {image: a}}`),
+    bundleOf(`services: {a: {extends: {file: ${other}, service: b}}}`),
+    bundleOf(`services: {a: {image: a, secrets: [s]}}\nsecrets: {s: {file: /proc/self/root${env}}}`),
+    bundleOf('services: {a: {image: a}}', { names: [other] }),
+    bundleOf(`x-0: &a0 [x]\n${levels.join('\n')}\nservices: {a: {image: a, command: *a12}}`),
+    bundleOf('services: {a: {build: .}}', { built: { 'shop-a': `sha256:${'0'.repeat(64)}` } }),
+    withData(),
+    withData({ machine_id: 'a'.repeat(32) }),
+  ];
+  for (const [at, bundle] of bundles.entries()) {
+    const { body, status } = await api.call('deployStack', { stack: 'shop', bundle }, { certificate });
+    assert.equal(status, 400, `${at}: ${JSON.stringify(body)}`);
+    assert.doesNotMatch(JSON.stringify(body), /sesame/);
+  }
+  assert.deepEqual((await api.store.list(`${prefixOf('demo', 'service')}shop`)).kvs, []);
+});
+
+test('only the credential of an operation answers its questions, and each answer is checked', async () => {
+  const headers = { accept: mediaTypes.lines, [portsHeader]: 'directories' };
+  const body = { stack: 'shop', bundle: withData() };
+  const lines = createInterface(await api.send(operationPath('diffStack'), { method: 'POST', body, headers, certificate }))[
+    Symbol.asyncIterator
+  ]();
+  const next = async () => {
+    let line = '';
+    while (line === '') line = String((await lines.next()).value);
+    return JSON.parse(line);
+  };
+  const { id, question } = await next();
+  assert.deepEqual(question, { what: 'measure', path: scratch.dir });
+  const answer = { method: 'POST', body: { value: { sha256: '../../etc', bytes: 1 } } };
+  const stranger = await api.certificate('operator');
+  assert.equal((await api.send(answerPath(id), { ...answer, certificate: stranger })).resume().statusCode, 404);
+  assert.equal((await api.send(answerPath(id), { ...answer, certificate })).resume().statusCode, 204);
+  assert.match((await next()).error.detail, /answer to measure is not valid/);
+});
+
+test('photoncloud-ctl gives a controller no path and no image that the command does not name', async () => {
+  const answers = new Answers({ bundle: withData() }, { directories: noDirectories, findImage: () => assert.fail() }, new MemoryAgents());
+  for (const question of [
+    { what: 'read_path', path: '/root/.ssh', stream: 0 },
+    { what: 'read_image', image: 'private', stream: 1 },
+  ] as const)
+    assert.match(JSON.stringify(await answers.answer(question, new AbortController().signal)), /api_denied.*does not name/);
+});

@@ -1,0 +1,153 @@
+// The operations, terminals and tunnels of a command, through the controllers' API.
+// Guarantees: a change that is sent to a second controller is not made twice. Waits and streams continue at another controller.
+import type { WebSocket } from 'ws';
+import { type AgentRequest, openChannel, readItems } from '#api/agent-client.ts';
+import { relayPath } from '#api/agent-protocol.ts';
+import { debugPath } from '#api/debug-protocol.ts';
+import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
+import { tunnelPath } from '#api/tunnel-protocol.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Channels } from '#ops/agents/context.ts';
+import type { OperationName } from '#ops/types.ts';
+import { operationRules } from '#plan/access/operations.ts';
+import type { Context } from '#cli/context.ts';
+import type { Operations, Ports } from '#cli/operations.ts';
+import { follow } from '#cli/output/result.ts';
+import { Answers } from './answers.ts';
+import { type Connection, errorOf, NoAnswer, type Server } from './connection.ts';
+import { once, type Resumption, resumptions } from './resume.ts';
+
+type ClientOptions = Pick<Context, 'clock' | 'random' | 'signal' | 'terminal'>;
+type AnyResumption = Resumption<object, unknown, unknown>;
+
+interface Call {
+  name: OperationName;
+  input: object;
+  ports: Ports;
+  signal: AbortSignal;
+}
+
+const retryMs = 1000;
+
+export class ApiClient {
+  readonly ops: Operations;
+  readonly channels: Channels<WebSocket>;
+  readonly #connection: Connection;
+  readonly #options: ClientOptions;
+
+  constructor(connection: Connection, options: ClientOptions) {
+    this.#connection = connection;
+    this.#options = options;
+    const rows = resumptions as unknown as Partial<Record<string, (input: object, outside: object) => AnyResumption>>;
+    const operation =
+      (name: OperationName) =>
+      (input: object = {}, { signal = options.signal, ...ports }: Ports = {}) => {
+        const resumption = rows[name]?.(input, { clock: options.clock, ops: this.ops });
+        const running = this.#run({ name, input, ports, signal }, resumption ?? once());
+        return resumption ? running : follow(running, () => undefined);
+      };
+    const names = Object.keys(operationRules) as OperationName[];
+    this.ops = Object.fromEntries(names.map((name) => [name, operation(name)])) as unknown as Operations;
+    this.channels = {
+      checkTunnel: (node, request, signal) =>
+        this.#relay(node, tunnelPath(request), signal, async (asked) => {
+          for await (const _ of readItems(asked)) return;
+        }),
+      openTunnel: (node, request, signal) => this.#relay(node, tunnelPath(request), signal, openChannel),
+      openDebug: ({ instance_id: id, node_id: node, service }, signal) => this.#relay(node, debugPath(service, id), signal, openChannel),
+      close: () => Promise.resolve(),
+    };
+  }
+
+  #relay<R>(nodeId: string, path: string, signal: AbortSignal, ask: (request: AgentRequest) => Promise<R>): Promise<R> {
+    const { headers, own } = this.#connection;
+    return this.#connection.withServer(signal, ({ ca, url }) => {
+      const { host, hostname, port } = new URL(url);
+      const address = { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 443) };
+      const server = { name: 'the controller', ...address, certificates: { rootPem: ca } };
+      return ask({ server, own, headers: { ...headers, host }, path: relayPath(nodeId, path), signal });
+    });
+  }
+
+  async *#run(first: Call, resumption: AnyResumption): AsyncGenerator<unknown, unknown> {
+    const { clock, terminal } = this.#options;
+    const { signal } = first;
+    const state = { hasBegun: false, isLost: false };
+    const pass = (event: unknown): unknown => {
+      if (state.isLost) terminal.err('a controller answers again\n');
+      Object.assign(state, { hasBegun: true, isLost: false });
+      return resumption.pass ? resumption.pass(event) : event;
+    };
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        const again = isFirst ? undefined : await resumption.again?.();
+        if (again && 'result' in again) return again.result;
+        for (const event of again?.missed ?? []) yield resumption.pass?.(event);
+        return yield* this.#atAnyController({ ...first, input: again?.input ?? resumption.input ?? first.input }, pass);
+      } catch (thrown) {
+        if (signal.aborted) return resumption.interrupted();
+        if (!resumption.again || !isUnanswered(thrown) || (!state.hasBegun && !(thrown instanceof NoAnswer))) throw thrown;
+        if (!state.isLost) terminal.err(`${thrown.describe()}; waiting for a controller\n`);
+        state.isLost = true;
+        await clock.sleep(retryMs, signal).catch(() => undefined);
+      }
+    }
+  }
+
+  /** Tries the next controller only if the caller has seen no event. */
+  async *#atAnyController(call: Call, pass: (event: unknown) => unknown): AsyncGenerator<unknown, unknown> {
+    const key = this.#options.random.hex(16);
+    let first: unknown;
+    for (const server of this.#connection.servers) {
+      const request = this.#request(server, call, key);
+      let hasEvents = false;
+      try {
+        for (let next = await request.next(); ; next = await request.next()) {
+          if (next.done) return next.value;
+          hasEvents = true;
+          const event = pass(next.value);
+          if (event !== undefined) yield event;
+        }
+      } catch (thrown) {
+        // After an error of the store, a change may have been written.
+        const mayRepeat = 'changes' in operationRules[call.name] ? thrown instanceof NoAnswer : isUnanswered(thrown);
+        if (call.signal.aborted || hasEvents || !mayRepeat) throw thrown;
+        first ??= thrown;
+      } finally {
+        await request.return(undefined);
+      }
+    }
+    throw first;
+  }
+
+  async *#request(server: Server, { input, name, ports, ...call }: Call, key: string): AsyncGenerator<unknown, unknown> {
+    const connection = this.#connection;
+    const ended = new AbortController();
+    const signal = AbortSignal.any([call.signal, ended.signal]);
+    const answers = new Answers(input, ports, this.channels);
+    const answer = async (id: string, question: Question): Promise<void> => {
+      await connection.json(server, { path: answerPath(id), body: await answers.answer(question, signal), signal });
+    };
+    const headers = { 'idempotency-key': key, [portsHeader]: Object.keys(ports).join() };
+    let last: OperationLine | undefined;
+    try {
+      // To the end of the response, so that its connection serves the next request.
+      for await (const line of connection.lines<OperationLine>(server, { path: operationPath(name), body: input, headers, signal })) {
+        if ('progress' in line) yield line.progress;
+        else if ('question' in line) answer(line.id, line.question).catch((thrown: unknown) => ended.abort(thrown));
+        else last = line;
+      }
+    } catch (thrown) {
+      throw ended.signal.aborted ? ended.signal.reason : thrown;
+    } finally {
+      await answers.close();
+    }
+    if (last && 'result' in last) return last.result ?? undefined;
+    throw last && 'error' in last ? errorOf(last.error) : new NoAnswer(server.url, new Error('the response has ended early'));
+  }
+}
+
+/** Also a controller that is cut off from the store. */
+function isUnanswered(thrown: unknown): thrown is PhotonError {
+  return thrown instanceof NoAnswer || (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code));
+}

@@ -1,0 +1,173 @@
+// Requests of one person to the controllers' API.
+// Guarantees: sends the credential only to a server with a trusted certificate. A controller that falls silent counts as unreachable.
+// The caller must: call `close`.
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { Agent } from 'node:https';
+import { urlToHttpOptions } from 'node:url';
+import { unreachable } from '#api/client.ts';
+import { type ApiError, mediaTypes } from '#api/people-protocol.ts';
+import { errorCodes, PhotonError } from '#model/errors.ts';
+import { type AccessRequest, GrantNeeded } from '#ops/grants/requests.ts';
+import { openResponse, readBody } from '#platform/net/http-request.ts';
+import { asFileError } from '#platform/system/files.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { timeoutError } from '#platform/time/deadline.ts';
+import type { Login, SavedLogin } from './logins.ts';
+
+/** An address of the API. Without `ca`, it has a public certificate. */
+export interface Server {
+  url: string;
+  ca: string | undefined;
+}
+
+export interface ApiRequest {
+  path: string;
+  /** With it, the method is POST. */
+  body?: unknown;
+  headers?: Record<string, string>;
+  signal: AbortSignal;
+}
+
+/** No complete answer has arrived, so another controller may give one. */
+export class NoAnswer extends PhotonError {
+  constructor(url: string, cause: unknown) {
+    const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(url, cause);
+    super('api_unreachable', message, { where: url, next, cause });
+  }
+}
+
+/** A controller sends an empty line every 15 s. */
+const silenceMs = 45_000;
+const largestAnswer = 1_000_000;
+
+export class Connection {
+  readonly own: { certPem: string; keyPem: string } | undefined;
+  readonly headers: Record<string, string>;
+  readonly #agent = new Agent({ keepAlive: true, minVersion: 'TLSv1.3' });
+  readonly #silenceMs: number;
+  /** The one that answered last comes first. */
+  #servers: Server[] = [];
+
+  /** `timeoutMs`: for a new connection. */
+  constructor(login: Login & Partial<SavedLogin>, timeoutMs: number) {
+    const { credential } = login;
+    this.headers = credential && 'token' in credential ? { authorization: `Bearer ${credential.token}` } : {};
+    this.own =
+      credential && 'cert_file' in credential
+        ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) }
+        : undefined;
+    this.#silenceMs = Math.max(silenceMs, timeoutMs);
+    this.learn(login);
+    const create = this.#agent.createConnection.bind(this.#agent);
+    this.#agent.createConnection = (...given) => {
+      const socket = create(...given);
+      const inTime = systemClock.deadline(timeoutMs, () => socket?.destroy(timeoutError(timeoutMs)));
+      return socket?.once('secureConnect', inTime).once('close', inTime);
+    };
+  }
+
+  get servers(): readonly Server[] {
+    return this.#servers;
+  }
+
+  learn({ ca_pem: ca, controllers = [], roots_pem: roots, url }: Login & Partial<SavedLogin>): void {
+    this.#servers = [{ url, ca }, ...controllers.filter((one) => one !== url).map((one) => ({ url: one, ca: roots }))];
+  }
+
+  /** Calls `use` with each server while it throws `api_unreachable`, and then throws the first error. */
+  async withServer<R>(signal: AbortSignal, use: (server: Server) => Promise<R>): Promise<R> {
+    let first: unknown;
+    for (const server of this.#servers) {
+      try {
+        return await use(server);
+      } catch (thrown) {
+        if (signal.aborted || !(thrown instanceof PhotonError) || thrown.code !== 'api_unreachable') throw thrown;
+        first ??= thrown;
+      }
+    }
+    throw first;
+  }
+
+  /** The JSON of a small answer; undefined if it has none. Throws `NoAnswer`, and the controller's errors. */
+  async json<T>(server: Server, request: ApiRequest): Promise<T> {
+    const response = await this.#open(server, request);
+    try {
+      const text = await readBody(response, { timeoutMs: this.#silenceMs, largestAnswer });
+      return (text === '' ? undefined : JSON.parse(text)) as T;
+    } catch (thrown) {
+      throw new NoAnswer(server.url, thrown);
+    }
+  }
+
+  /** The JSON of each line, read no faster than it is iterated. Throws as `json`. */
+  async *lines<T>(server: Server, request: ApiRequest): AsyncGenerator<T> {
+    const response = await this.#open(server, { ...request, headers: { ...request.headers, accept: mediaTypes.lines } });
+    const watch = () => systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
+    let [rest, inTime] = ['', watch()];
+    try {
+      for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
+        inTime();
+        const [first = '', ...others] = text.split('\n');
+        const lines = [rest + first, ...others];
+        rest = lines.pop() ?? '';
+        for (const line of lines) if (line !== '') yield JSON.parse(line) as T;
+        inTime = watch();
+      }
+    } catch (thrown) {
+      throw new NoAnswer(server.url, thrown);
+    } finally {
+      inTime();
+    }
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+
+  async #open(server: Server, { body, headers, path, signal }: ApiRequest): Promise<IncomingMessage> {
+    const options = {
+      ...urlToHttpOptions(new URL(path, server.url)),
+      method: body === undefined ? 'GET' : 'POST',
+      headers: { ...this.headers, ...headers, ...(body !== undefined && { 'content-type': 'application/json' }) },
+      agent: this.#agent,
+      ca: server.ca,
+      cert: this.own?.certPem,
+      key: this.own?.keyPem,
+      signal,
+    };
+    let refusal: ApiError;
+    try {
+      const { response } = await openResponse(options, this.#silenceMs, JSON.stringify(body));
+      if ((response.statusCode ?? 500) < 300) {
+        this.#servers = [server, ...this.#servers.filter(({ url }) => url !== server.url)];
+        return response;
+      }
+      const text = await readBody(response, { timeoutMs: this.#silenceMs, largestAnswer: 16 * largestAnswer });
+      // Such as a proxy whose controller has stopped.
+      if (!response.headers['content-type']?.startsWith(mediaTypes.error)) throw new Error(`a server answered ${response.statusCode}`);
+      refusal = JSON.parse(text) as ApiError;
+    } catch (thrown) {
+      throw new NoAnswer(server.url, thrown);
+    }
+    throw errorOf(refusal);
+  }
+}
+
+export function readText(file: string): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch (thrown) {
+    throw asFileError(thrown);
+  }
+}
+
+/** The error that the operation has thrown. An internal one of the controller is none of this program. */
+export function errorOf({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
+  if (grant) return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), { message: detail, next });
+  return new PhotonError(errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed', detail, {
+    ...(where !== undefined && { where }),
+    ...(expected !== undefined && { expected }),
+    ...(next !== undefined && { next }),
+  });
+}

@@ -1,0 +1,59 @@
+// Logs in to the API of a cluster.
+// Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has accepted.
+import { resolve } from 'node:path';
+import { presentedRoot } from '#api/find-root.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import { confirm } from '#cli/host-access.ts';
+import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/options.ts';
+import { visible } from '#cli/output/table.ts';
+import type { LoginHost } from '#cli/commands/login.ts';
+import { Connection, readText } from './connection.ts';
+import { type Credential, findLogin, saveLogin, useContext } from './logins.ts';
+import { completeLogin, namedCa, parseApiUrl, parseToken } from './open.ts';
+
+export type LoginFlags = GlobalFlags & { tokenFile?: string; caFingerprint?: string };
+
+export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
+  const { env, signal, terminal } = host;
+  const url = parseApiUrl(address);
+  const server = { url, ca_pem: (await namedCa(url, flags, env)) ?? (await confirmedCa(url, timeoutOf(flags, env), host)) };
+  const given = { ...server, credential: await credentialOf(flags, host) };
+  const connection = new Connection(given, timeoutOf(flags, env));
+  const login = await completeLogin(connection, given, signal).finally(() => connection.close());
+  const name = flags.context ?? login.cluster_id;
+  const before = await findLogin(env, name);
+  // A server chooses the id of its cluster, and must not take the context of another.
+  if (flags.context === undefined && before && before.url !== url && !before.controllers.includes(url))
+    throw new PhotonError('already_exists', `the context ${name} leads to ${before.url}`, { next: 'Choose a name with --context NAME' });
+  await saveLogin(env, name, login);
+  await useContext(env, name);
+  terminal.out(`${visible(`logged in to cluster ${login.cluster_id} at ${url}; commands now use the context ${name}`)}\n`);
+  return exitCodes.done;
+}
+
+/** Undefined for a public CA. */
+async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHost): Promise<string | undefined> {
+  const { fingerprint, isPublic, rootPem } = await presentedRoot(url, timeoutMs);
+  if (isPublic) return undefined;
+  terminal.err(`${url} presents the CA sha256:${fingerprint}\nAn admin sees the right one with: photoncloud-ctl get ca -o yaml\n`);
+  if (await confirm(terminal, 'Is it the same?')) return rootPem;
+  throw new PhotonError('invalid_argument', 'the CA is not confirmed, so nothing was sent', {
+    next: 'Name it with --ca-fingerprint sha256:… or --ca-file FILE',
+  });
+}
+
+async function credentialOf(flags: LoginFlags, { env, stdin, terminal }: LoginHost): Promise<Credential> {
+  const { tokenFile } = flags;
+  if (tokenFile !== undefined) return parseToken(tokenFile === '-' ? Buffer.from(await stdin()).toString() : readText(tokenFile));
+  if (env['PHOTONCLOUD_TOKEN'] && flags.certFile === undefined) return parseToken(env['PHOTONCLOUD_TOKEN']);
+  // The certificate of the default configuration may be that of another cluster.
+  if ((flags.certFile ?? flags.config ?? env['PHOTONCLOUD_CERT_FILE']) !== undefined) {
+    const { cert_file: cert, key_file: key } = await resolveSettings(flags, env);
+    if (cert !== undefined && key !== undefined) return { cert_file: resolve(cert), key_file: resolve(key) };
+  }
+  const typed = await terminal.ask?.('token: ', true);
+  if (typed !== undefined) return parseToken(typed);
+  throw new PhotonError('invalid_argument', 'the credential is missing', {
+    next: 'Give a token with --token-file or PHOTONCLOUD_TOKEN, or a certificate with --cert-file and --key-file',
+  });
+}

@@ -1,0 +1,99 @@
+// The logins of this user, as named contexts, and the choice between one of them and direct access to the store.
+// Guarantees: only this user can read their files.
+import { dirname, join } from 'node:path';
+import { PhotonError } from '#model/errors.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/options.ts';
+
+export type Credential = { token: string } | { cert_file: string; key_file: string };
+
+/** How to reach the API of a cluster. */
+export interface Login {
+  url: string;
+  /** The CAs of the certificate at `url`; absent for public ones. */
+  ca_pem?: string | undefined;
+  /** Absent after `logout`. */
+  credential?: Credential | undefined;
+}
+
+/** With what the controllers last reported about their cluster. */
+export interface SavedLogin extends Login {
+  cluster_id: string;
+  controllers: string[];
+  roots_pem: string;
+}
+
+/** In place of a context's name: the store of the configuration file. */
+export const direct = 'direct';
+
+const directoryOf = (env: Environment): string => join(dirname(ownConfigFile(env)), 'contexts');
+const currentFile = (env: Environment): string => join(directoryOf(env), 'current');
+
+function fileOf(env: Environment, name: string): string {
+  if (/^\w[\w.-]{0,99}$/.test(name) && name !== direct) return join(directoryOf(env), `${name}.json`);
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a context`, {
+    expected: `letters, digits, dots and hyphens, but not "${direct}"`,
+  });
+}
+
+/** Undefined if there is none. Throws `invalid_argument` for an invalid name, and `invalid_config` for a damaged file. */
+export async function findLogin(env: Environment, name: string): Promise<SavedLogin | undefined> {
+  const where = fileOf(env, name);
+  const text = await diskFiles.read(where);
+  try {
+    return text === undefined ? undefined : (JSON.parse(text) as SavedLogin);
+  } catch {
+    throw new PhotonError('invalid_config', 'is damaged', { where, next: 'Delete this file, and log in again' });
+  }
+}
+
+/** Throws as `findLogin`, and `invalid_argument` if there is none. */
+export async function readLogin(env: Environment, name: string): Promise<SavedLogin> {
+  const login = await findLogin(env, name);
+  if (login) return login;
+  throw new PhotonError('invalid_argument', `there is no context ${name}`, { next: 'To see all: photoncloud-ctl context list' });
+}
+
+export function saveLogin(env: Environment, name: string, login: SavedLogin): Promise<void> {
+  return diskFiles.write(fileOf(env, name), `${JSON.stringify(login, null, 2)}\n`, 0o600);
+}
+
+export function deleteLogin(env: Environment, name: string): Promise<void> {
+  return diskFiles.remove(fileOf(env, name));
+}
+
+export async function listContexts(env: Environment): Promise<string[]> {
+  return (await diskFiles.list(directoryOf(env))).flatMap((file) => /^(\w.*)\.json$/.exec(file)?.[1] ?? []).sort();
+}
+
+/** A home directory that this user can't read has no context. */
+export async function currentContext(env: Environment): Promise<string> {
+  return (await diskFiles.read(currentFile(env)).catch(() => undefined))?.trim() || direct;
+}
+
+export function useContext(env: Environment, name: string): Promise<void> {
+  return diskFiles.write(currentFile(env), `${name}\n`, 0o600);
+}
+
+/** Undefined for direct access. Flags override the environment, which overrides the current context. */
+export async function chooseApi(flags: GlobalFlags, env: Environment): Promise<{ context: string } | { url: string } | undefined> {
+  const named = (context: string) => (context === direct ? undefined : { context });
+  if (flags.context !== undefined) return named(flags.context);
+  if ((flags.endpoints ?? flags.config ?? flags.cluster) !== undefined) return undefined;
+  if (env['PHOTONCLOUD_CONTEXT']) return named(env['PHOTONCLOUD_CONTEXT']);
+  if (env['PHOTONCLOUD_URL']) return { url: env['PHOTONCLOUD_URL'] };
+  if (env['PHOTONCLOUD_ENDPOINTS'] || env['PHOTONCLOUD_CONFIG'] || env['PHOTONCLOUD_CLUSTER']) return undefined;
+  return named(await currentContext(env));
+}
+
+/** Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. */
+export async function refuseOtherCluster(flags: GlobalFlags, env: Environment): Promise<void> {
+  const chosen = await chooseApi(flags, env);
+  if (!chosen) return;
+  const { cluster_id: clusterId } = (await resolveSettings(flags, env).catch(() => undefined)) ?? {};
+  if ('context' in chosen && (await readLogin(env, chosen.context)).cluster_id === clusterId) return;
+  const used = 'context' in chosen ? `the context ${chosen.context}` : 'PHOTONCLOUD_URL';
+  throw new PhotonError('invalid_argument', `this command needs direct access to the store, and ${used} leads to an API`, {
+    next: `Run it on a machine of the control plane, or with credentials for the store: --context ${direct} --config FILE`,
+  });
+}

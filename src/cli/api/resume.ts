@@ -1,0 +1,167 @@
+// How each operation with progress continues at another controller, and what it returns after an interrupt.
+// Guarantees: a stream that continues does not repeat what it has yielded.
+import { PhotonError } from '#model/errors.ts';
+import { newOutput } from '#ops/jobs/progress.ts';
+import type { RecordChange } from '#ops/records/watch.ts';
+import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';
+import type { Context } from '#cli/context.ts';
+
+/** The state of one call. */
+export interface Resumption<Input, Progress, Result> {
+  /** Replaces the input of the first request. */
+  input?: Input;
+  interrupted(): Result;
+  /** With it, the call waits for a controller. Without it, the call ends if its controller stops after the first event. */
+  again?(): Promise<{ input: Input; missed?: Progress[] } | { result: Result }>;
+  /** What the caller gets of an event. */
+  pass?(event: Progress): Progress | undefined;
+}
+
+type Outside = Pick<Context, 'clock' | 'ops'>;
+type Resume<N extends OperationName> = (input: InputOf<N>, outside: Outside) => Resumption<InputOf<N>, ProgressOf<N>, ResultOf<N>>;
+
+export function once(): Pick<Resumption<never, never, never>, 'interrupted'> {
+  return {
+    interrupted: () => {
+      throw new PhotonError('aborted', 'interrupted; the controller finishes a change that it has begun');
+    },
+  };
+}
+
+function wait<Input extends { timeoutMs?: number | undefined }>(input: Input, { clock }: Outside) {
+  const untilMs = clock.monotonic() + (input.timeoutMs ?? Infinity);
+  return {
+    interrupted: () => ({ outcome: 'interrupted' as const }),
+    again: () => {
+      const timeoutMs = Math.floor(untilMs - clock.monotonic());
+      if (timeoutMs <= 0) return Promise.resolve({ result: { outcome: 'timed_out' as const } });
+      return Promise.resolve({ input: timeoutMs === Infinity ? input : { ...input, timeoutMs } });
+    },
+  };
+}
+
+const endless = <Input>(input: Input) => ({ interrupted: () => undefined, again: () => Promise.resolve({ input }) });
+
+const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
+  const known = new Map<string, RecordChange>();
+  const contentOf = (change: RecordChange): string => JSON.stringify([change.record, change.status]);
+  let isResumed = false;
+  return {
+    interrupted: () => undefined,
+    again: async () => {
+      isResumed = known.size > 0;
+      const present = new Set((await ops.listRecords({ kind: input.kind, ids: input.ids })).map(({ key }) => key));
+      const gone = [...known.values()].filter(({ key }) => !present.has(key));
+      return { input, missed: gone.map(({ id, key, kind }) => ({ type: 'deleted', kind, id, key })) };
+    },
+    pass: (event) => {
+      if (event.type === 'store') return event;
+      const before = known.get(event.key);
+      if (event.type === 'deleted') known.delete(event.key);
+      else known.set(event.key, event);
+      if (event.type !== 'present' || !isResumed) return event;
+      return before && contentOf(before) === contentOf(event) ? undefined : { ...event, type: before ? 'changed' : 'created' };
+    },
+  };
+};
+
+const followEvents: Resume<'followEvents'> = (input) => {
+  let revision = 0;
+  return {
+    ...endless(input),
+    pass: (batch) => {
+      if (batch.type === 'store') return batch;
+      const events = batch.events.filter((one) => one.mod_revision > revision);
+      for (const one of events) revision = Math.max(revision, one.mod_revision);
+      return events.length === 0 ? undefined : { ...batch, events };
+    },
+  };
+};
+
+const followJobOutput: Resume<'followJobOutput'> = (input) => {
+  /** By task and attempt. */
+  const shown = new Map<string, string>();
+  let [run, repeated] = [undefined as string | undefined, new Set<string>()];
+  return {
+    interrupted: () => undefined,
+    again: () => {
+      repeated = new Set(shown.keys());
+      return Promise.resolve({ input: { ...input, run: run ?? input.run } });
+    },
+    pass: (event) => {
+      if (event.type === 'store') return event;
+      if (event.type === 'run') {
+        if (run !== undefined) return undefined;
+        run = `${event.run.service}/${event.run.run_id}`;
+        return event;
+      }
+      const name = `${event.task}/${event.attempt}`;
+      const before = shown.get(name) ?? '';
+      const fresh = repeated.delete(name) ? { ...event, ...newOutput(before, event.text) } : event;
+      shown.set(name, (before + fresh.text).slice(-65_536));
+      return fresh;
+    },
+  };
+};
+
+const readLogs: Resume<'readLogs'> = (input, { clock }) => {
+  const interrupted = () => ({ failed: false });
+  if (!input.follow) return { interrupted };
+  const after: Record<string, string> = {};
+  // For an instance without a line so far, a tail would cut what it has written meanwhile.
+  const withoutTail = { tail: undefined, sinceMs: Math.floor(clock.now()) };
+  return {
+    interrupted,
+    input: { ...input, after },
+    again: () => {
+      const hasTail = input.tail === 0 || (input.tail !== undefined && Object.keys(after).length > 0);
+      return Promise.resolve({ input: { ...input, after, ...(hasTail && withoutTail) } });
+    },
+    pass: (event) => {
+      if (event.type !== 'line') return event;
+      const { at, ...line } = event;
+      if (at !== undefined) after[line.instance_id] = at;
+      return line;
+    },
+  };
+};
+
+/** The controller deletes the job. */
+const runOnce = () => ({ interrupted: () => undefined });
+
+export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [never] ? never : N]: Resume<N> } = {
+  watchRecords,
+  followEvents,
+  followJobOutput,
+  readLogs,
+  runOnce,
+  watchUsage: endless,
+  listUsage: () => ({ interrupted: () => [] }),
+  leaveNode: wait,
+  waitDeployed: wait,
+  waitDrained: wait,
+  waitGone: wait,
+  waitRun: wait,
+  waitServices: wait,
+  convertBundle: once,
+  deleteStack: once,
+  deployStack: once,
+  diffStack: once,
+  findCertificates: once,
+  listCertificates: once,
+  listVolumes: once,
+  pushImage: once,
+  readJobOutput: once,
+  renewCertificates: once,
+  restartStack: once,
+  revokeCertificates: once,
+  rollbackStack: once,
+  rotateKey: once,
+  selectServices: once,
+  showVolume: once,
+  stackStatus: once,
+  stackVariables: once,
+  startStack: once,
+  stopStack: once,
+  verifyCertificate: once,
+};

@@ -1,0 +1,32 @@
+// The choice of instances for tunnels.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyOf } from '#model/keys.ts';
+import { MemoryAgents, putWebOn } from '#ops/testing/agents.ts';
+import { testContext } from '#cli/testing/context.ts';
+import { withTunnels } from './tunnels.ts';
+
+test('a tunnel avoids an instance that failed, and follows the instances of its service', async (t) => {
+  const agents = new MemoryAgents({ b: {} });
+  const context = testContext({ openAgents: agents.openAgents });
+  await putWebOn(context, 'a', 'b');
+  const checks = t.mock.method(agents, 'checkTunnel');
+  const destination = await context.ops.findTunnelDestination({ subject: 'web', ports: [{}] });
+  await withTunnels(context, destination, async (tunnels) => {
+    await context.clock.advance(0);
+    await tunnels.check(80, context.signal);
+    await tunnels.check(81, context.signal);
+    for (const id of ['web-a', 'web-b']) await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'web', id) }]);
+    await context.clock.advance(0);
+    await assert.rejects(tunnels.check(80, context.signal), { message: 'no instance of web is ready' });
+  });
+  assert.deepEqual(
+    checks.mock.calls.map(({ arguments: [, { instanceId, port }] }) => [instanceId, port]),
+    [
+      ['web-a', undefined],
+      ['web-b', undefined],
+      ['web-b', 81],
+    ],
+  );
+  assert.equal(agents.opened, 0);
+});

@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
 import { loginPaths } from '#api/people-protocol.ts';
+import { runHere } from '#cli/testing/run.ts';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
 import { keyOf } from '#model/keys.ts';
 import type { CredentialSummary } from '#ops/credentials.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 import { audited, browserOf, cookieOf, post, sessionOf } from './testing/logins.ts';
 
@@ -79,6 +84,21 @@ describe('logins at an OIDC provider', () => {
     const headers = { authorization: `Bearer ${(await poll()).body['token']}` };
     assert.equal(((await sessionOf(api, { headers })) as CredentialSummary).user, 'oidc/bert');
     assert.equal((await poll()).status, 401);
+  });
+
+  test('login URL waits for the device flow, commands use its session, and logout ends it', async (t) => {
+    const home = await ownDirectory('run', 'login');
+    t.after(() => rm(home, { recursive: true }));
+    const env = { HOME: home, PHOTONCLOUD_TIMEOUT: '300s' };
+    const { ended, printed } = runHere(['login', api.url(), '--ca-fingerprint', fingerprintSha256(api.authorities.root.certPem)], { env });
+    await provider.logIn(await waitFor('the address of the provider', () => /^Open (\S+)/m.exec(printed.err)?.[1]), 'anna');
+    assert.equal(await ended, 0, printed.err);
+    const listed = runHere(['session', 'list', '-o', 'json'], { env });
+    assert.equal(await listed.ended, 0, listed.printed.err);
+    const own = (JSON.parse(listed.printed.out) as CredentialSummary[]).find((one) => one.is_current);
+    assert.equal(own?.user, 'oidc/anna@example.com');
+    assert.equal(await runHere(['logout'], { env }).ended, 0);
+    assert.equal((await api.store.get(keyOf('demo', 'credential', 'session', own.id))).kv, undefined);
   });
 
   test('sessions and their links end if their group loses its role, or the provider changes', async (t) => {

@@ -2,13 +2,16 @@
 // Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has accepted.
 import { resolve } from 'node:path';
 import { presentedRoot } from '#api/find-root.ts';
-import { exitCodes, PhotonError } from '#model/errors.ts';
+import { loginPaths } from '#api/people-protocol.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/errors.ts';
+import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/options.ts';
 import { visible } from '#cli/output/table.ts';
 import type { LoginHost } from '#cli/commands/login.ts';
 import { Connection, readText } from './connection.ts';
-import { type Credential, findLogin, saveLogin, useContext } from './logins.ts';
+import { logInByDevice } from './device-login.ts';
+import { type Credential, findLogin, type Login, saveLogin, useContext } from './logins.ts';
 import { completeLogin, namedCa, parseApiUrl, parseToken } from './open.ts';
 
 export type LoginFlags = GlobalFlags & { tokenFile?: string; caFingerprint?: string };
@@ -17,7 +20,7 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
   const { env, signal, terminal } = host;
   const url = parseApiUrl(address);
   const server = { url, ca_pem: (await namedCa(url, flags, env)) ?? (await confirmedCa(url, timeoutOf(flags, env), host)) };
-  const given = { ...server, credential: await credentialOf(flags, host) };
+  const given = { ...server, credential: await credentialOf(server, flags, host) };
   const connection = new Connection(given, timeoutOf(flags, env));
   const login = await completeLogin(connection, given, signal).finally(() => connection.close());
   const name = flags.context ?? login.cluster_id;
@@ -31,6 +34,20 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
   return exitCodes.done;
 }
 
+/** Ends the session of a login, if it has one. A failure is only a warning, so that the logout works without the cluster too. */
+export async function endSessionOf(login: Login, flags: GlobalFlags, { env, signal, terminal }: LoginHost): Promise<void> {
+  const { credential } = login;
+  if (!credential || !('token' in credential) || parseSecret(credential.token)?.type !== 'session') return;
+  const connection = new Connection(login, timeoutOf(flags, env));
+  try {
+    await connection.withServer(signal, (server) => connection.json(server, { path: loginPaths.logout, body: {}, signal }));
+  } catch (thrown) {
+    terminal.err(`could not end the session, so it lasts until it expires: ${visible(asPhotonError(thrown).message)}\n`);
+  } finally {
+    connection.close();
+  }
+}
+
 /** Undefined for a public CA. */
 async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHost): Promise<string | undefined> {
   const { fingerprint, isPublic, rootPem } = await presentedRoot(url, timeoutMs);
@@ -42,7 +59,8 @@ async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHo
   });
 }
 
-async function credentialOf(flags: LoginFlags, { env, stdin, terminal }: LoginHost): Promise<Credential> {
+async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): Promise<Credential> {
+  const { env, stdin, terminal } = host;
   const { tokenFile } = flags;
   if (tokenFile !== undefined) return parseToken(tokenFile === '-' ? Buffer.from(await stdin()).toString() : readText(tokenFile));
   if (env['PHOTONCLOUD_TOKEN'] && flags.certFile === undefined) return parseToken(env['PHOTONCLOUD_TOKEN']);
@@ -51,7 +69,8 @@ async function credentialOf(flags: LoginFlags, { env, stdin, terminal }: LoginHo
     const { cert_file: cert, key_file: key } = await resolveSettings(flags, env);
     if (cert !== undefined && key !== undefined) return { cert_file: resolve(cert), key_file: resolve(key) };
   }
-  const typed = await terminal.ask?.('token: ', true);
+  const anonymous = new Connection(server, timeoutOf(flags, env));
+  const typed = (await logInByDevice(anonymous, host).finally(() => anonymous.close())) ?? (await terminal.ask?.('token: ', true));
   if (typed !== undefined) return parseToken(typed);
   throw new PhotonError('invalid_argument', 'the credential is missing', {
     next: 'Give a token with --token-file or PHOTONCLOUD_TOKEN, or a certificate with --cert-file and --key-file',

@@ -23,12 +23,13 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     .action(async (url, options) => ran(await (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host)));
   program
     .command('logout')
-    .description('delete the credential of the current context from this machine')
+    .description('end the session of the current context, and delete its credential from this machine')
     .action(async () => {
       const chosen = await chooseApi(program.opts(), env);
       if (!chosen || 'url' in chosen)
         throw new PhotonError('invalid_argument', 'no context is in use', { next: 'Name one with --context NAME' });
       const login = await readLogin(env, chosen.context);
+      await (await import('#cli/api/log-in.ts')).endSessionOf(login, program.opts(), host);
       await saveLogin(env, chosen.context, { ...login, credential: undefined });
       terminal.out(`logged out of ${login.url}\n`);
     });

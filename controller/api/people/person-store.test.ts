@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { MTLSPolicy, Service } from '#model/generated.ts';
-import { clusterPrefix, deployerPrefix, idFields, keyOf, secretsPrefix } from '#model/keys.ts';
+import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsPrefix } from '#model/keys.ts';
 import { type Kind, type KindInfo, kinds } from '#model/kinds.ts';
 import * as ops from '#ops/index.ts';
 import { testWrite } from '#ops/records/write-access.ts';
@@ -14,6 +14,7 @@ import { ModelCluster, serviceOf } from '#plan/cluster/testing/model-cluster.ts'
 import type { Store, WatchEvent } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { overriding } from '#store/overriding.ts';
+import { deleteNodeKeys } from '#store/node-keys.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { storeAccessOf } from './person-store.ts';
 
@@ -129,6 +130,24 @@ test('a role for the cluster reads and writes each kind as with direct access, a
   await assert.rejects(store.transact([], [{ type: 'delete', key: key('service', 'a'), end: 'z' }]), denied);
   await assert.rejects(store.compact(1), denied);
   assert.ok(!(await store.list(secretsPrefix('demo'))).kvs.some((kv) => kv.key === key('api-request', 'x', 'x')));
+});
+
+test('an operator deletes the reports of one node as a range, and no other range', async (t) => {
+  const { as, root } = await start(t);
+  const report = key('node-report', 'n1');
+  await root.store.transact([], [{ type: 'put', key: report, value: '{}' }]);
+  const denied = { code: 'store_denied' };
+  const { store } = as({ role: 'operator' });
+  for (const [from, end] of [
+    [report, key('node-report', 'n2')],
+    [report, '\0'],
+    [reportsPrefix('demo'), report],
+  ] as const)
+    await assert.rejects(store.transact([], [{ type: 'delete', key: from, end }]), denied);
+  const range = { type: 'delete', key: reportsPrefix('demo', 'n1'), end: `${reportsPrefix('demo')}n10` } as const;
+  await assert.rejects(as({ role: 'deployer' }).store.transact([], [range]), denied);
+  assert.ok(await deleteNodeKeys(store, 'demo', 'n1', []));
+  assert.equal((await root.store.get(report)).kv, undefined);
 });
 
 test('a role for a stack shows nothing of other stacks: not in a list, a watch, the audit or an explanation', async (t) => {

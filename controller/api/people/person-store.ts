@@ -202,7 +202,7 @@ class PersonStore implements StackView {
         const after = operation.type === 'put' ? operation.value : undefined;
         const why =
           operation.type === 'delete' && operation.end !== undefined
-            ? 'only the controller deletes ranges'
+            ? refusalOf(who, { type: 'delete-range', key, end: operation.end }, facts)
             : refusalOf(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
         if (why !== undefined) return denied('write', key, why);
       }

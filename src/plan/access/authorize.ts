@@ -3,7 +3,7 @@
 // the secrets: their tables decide here too. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
 import { encodeRecord, parseEntry } from '#model/entry.ts';
 import { isObject } from '#model/json.ts';
-import { clusterIn, leaderKey, parseKey } from '#model/keys.ts';
+import { clusterIn, leaderKey, parseKey, reportsPrefix } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets.ts';
 import { isInstanceIdOf } from '#plan/cluster/services/instances.ts';
@@ -35,6 +35,7 @@ export type Request =
   | { type: 'read'; key: string; value?: string | undefined }
   /** Without `after`, a deletion. An empty one asks whether any value could be written. */
   | { type: 'write'; key: string; before: string | undefined; after: string | undefined }
+  | { type: 'delete-range'; key: string; end: string }
   | ({ type: 'agent' } & AgentCall)
   | { type: 'secret'; id: SecretId; isChange: boolean }
   | { type: 'master-key' };
@@ -59,6 +60,8 @@ export function refusalOf(person: Person, request: Request, facts: AccessFacts =
       return mayRead(person, request, facts) ? undefined : 'your roles do not show it';
     case 'write':
       return writeRefusal(person, request, facts);
+    case 'delete-range':
+      return isInReportsOfNode(request, facts) ? lackOf(person, 'operator') : 'only the controller deletes ranges';
     case 'agent':
       return agentRefusal(person, request, facts);
     case 'secret': {
@@ -69,6 +72,14 @@ export function refusalOf(person: Person, request: Request, facts: AccessFacts =
     case 'master-key':
       return lackOf(person, 'operator');
   }
+}
+
+/** An operator deletes these with the node. */
+function isInReportsOfNode({ end, key }: { key: string; end: string }, { clusterId }: AccessFacts): boolean {
+  const [nodeId = ''] = key.slice(reportsPrefix(clusterId).length).split('/');
+  const prefix = reportsPrefix(clusterId, nodeId);
+  // `0` is the character after the slash.
+  return key.startsWith(prefix) && (end.startsWith(prefix) || end === `${prefix.slice(0, -1)}0`);
 }
 
 function lackOf(person: Person, needed: PersonRole, stack?: string): string | undefined {

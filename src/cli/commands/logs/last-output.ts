@@ -13,7 +13,9 @@ export async function printFailedOutput(context: Context, service: string): Prom
 }
 
 /** Of these instances, if their nodes answer, on stdout. */
-export async function printLastOutput(context: Context, instances: readonly PlacedInstance[]): Promise<void> {
+export async function printLastOutput(context: Context, placed: readonly PlacedInstance[]): Promise<void> {
+  // The API refuses the other fields of a record.
+  const instances = placed.map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));
   for (const output of await context.ops.readLastOutput({ instances })) context.terminal.out(textOf(context.terminal, output));
 }
 

@@ -97,3 +97,6 @@ const modules: [file: string, source: string][] = [
 ];
 for (const dir of configs) modules.push([`${dir}/config-validator.ts`, await configModule(dir)]);
 for (const [name, source] of modules) writeFileSync(join(root, name), source);
+// The document needs the validators of records.
+const { dashboardTypes } = await import('./api/dashboard-types.ts');
+writeFileSync(join(root, 'src/dashboard/api/api-types.ts'), await dashboardTypes());

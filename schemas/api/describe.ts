@@ -10,7 +10,10 @@ type Json = Record<string, unknown>;
 const root = join(import.meta.dirname, '../..');
 const index = 'src/ops/index.ts';
 /** Types of the protocol that no operation names. */
-const protocol = { 'src/api/people-protocol.ts': ['ApiError', 'ChangeNotice'], 'src/ops/grants/requests.ts': ['AccessRequest'] };
+const protocol = {
+  'src/api/people-protocol.ts': ['ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
+  'src/ops/grants/requests.ts': ['AccessRequest'],
+};
 
 const pascal = (name: string): string => name.replaceAll(/(?:^|[-_])(.)/g, (_, letter: string) => letter.toUpperCase());
 const sorted = (entries: Iterable<[string, unknown]>): Json => Object.fromEntries([...entries].sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -26,7 +26,7 @@ test('a foreign validator accepts the document, and resolves its references', as
   validator.resolveRefs();
 });
 
-test('the document has each route for people, with an id of its own', () => {
+test('the document has exactly the routes for people, each with an id of its own', () => {
   const routes = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { operationId }]) => ({ operationId, line: `${method.toUpperCase()} ${path}` })),
   );
@@ -34,11 +34,7 @@ test('the document has each route for people, with an id of its own', () => {
   // One route for each method passes all requests on to agents.
   const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace('{id}', ':id')));
   const served = api.apis[0]?.routes.filter((line) => line.includes(' /v1/')) ?? [];
-  assert.ok(served.length > 100);
-  assert.deepEqual(
-    served.filter((line) => !described.has(line)),
-    [],
-  );
+  assert.deepEqual(described, new Set(served));
 });
 
 test('the page has each operation and the target of each link, and may load nothing', async () => {
@@ -73,6 +69,9 @@ test('input that does not fit its schema is refused with its path, and without i
     assert.deepEqual([status, error['code'], error['path']], [400, 'invalid_argument', path]);
     assert.match(error['detail'] ?? '', detail);
   }
+  const deep = `{"kind":"service","id":"web","source":{"file":"a","text":""},"base":${'{"a":'.repeat(50_000)}1${'}'.repeat(50_001)}`;
+  const { body } = await api.call('writeEdit', deep, { certificate, headers: { 'idempotency-key': crypto.randomUUID() } });
+  assert.match(JSON.stringify(body), /"status":400.*nested too deeply/);
   assert.equal((await api.call('scaleServices', '{"replicas":{"__proto__":1}}', { certificate })).status, 400);
 });
 

@@ -36,7 +36,7 @@ const description = `Each operation is a POST request with its input as JSON. An
 
 An operation with progress answers with one JSON object on each line if the request accepts \`${mediaTypes.lines}\`. The last line has \`result\` or \`error\`, and empty lines keep the connection open.
 
-An error has a stable \`code\`, the \`path\` of the fault, and \`advice\`. If it has \`grant_needed\`, the change needs host access: repeat the request with the ids of these requests as \`confirmed\`.`;
+An error has a stable \`code\`, the \`path\` of the fault, and \`advice\`. If it has \`grant_needed\`, the change needs host access: repeat the request with the \`id\` of each of its \`AccessRequest\`s in \`confirmed\`.`;
 
 const idempotencyKey: Parameter = {
   name: 'Idempotency-Key',
@@ -109,7 +109,7 @@ export function openApi() {
       type: 'apiKey',
       in: 'cookie',
       name: '__Host-session-CLUSTER',
-      description: "A browser's session. CLUSTER is the cluster's id.",
+      description: 'The cookie of a session. CLUSTER in its name is the id of the cluster.',
     },
     certificate: { type: 'mutualTLS', description: 'A client certificate that the store lists.' },
   };

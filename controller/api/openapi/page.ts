@@ -10,7 +10,7 @@ h2{margin-top:3rem}h3{margin:0;font-size:1rem}h4{margin:1rem 0 .25rem}
 code,pre{font:.875rem/1.5 ui-monospace,monospace;overflow-wrap:anywhere}
 pre{padding:1rem;background:#8882;white-space:pre-wrap}
 section{padding:1rem 0;border-top:1px solid #8885}
-nav{columns:14rem}nav a{display:block}summary{cursor:pointer}ul{margin:.25rem 0;padding-left:1.25rem}
+nav{columns:16rem;margin-top:2rem}nav a{display:block}summary{cursor:pointer}ul{margin:.25rem 0;padding-left:1.25rem}
 small{opacity:.75;overflow-wrap:anywhere}`;
 
 export const pagePolicy = [

@@ -92,16 +92,16 @@ const changes: Row = [
 ];
 
 const logins: Row[] = [
-  ['GET /v1/login/methods', 'readLoginMethods', 'What works at this address, besides links.', answer('The methods.', object)],
+  ['GET /v1/login/methods', 'readLoginMethods', 'What works at this address, besides links.', answer('The methods.', ref('LoginMethods'))],
   ['POST /v1/login/link', 'logInByLink', 'Logs in once with the fragment of a login link.', session, body(objectOf({ token: text }))],
   ['GET /v1/login/oidc', 'beginOidcLogin', 'Begins the login of a browser at the OIDC provider.', redirect('To the provider.')],
   ['GET /v1/login/oidc/callback', 'finishOidcLogin', 'The provider redirects here.', redirect('To `/`, or to `/login?error=TEXT`.')],
-  ['POST /v1/login/device', 'beginDeviceLogin', "Begins the OIDC provider's device flow.", answer('The codes.', object)],
+  ['POST /v1/login/device', 'beginDeviceLogin', "Begins the OIDC provider's device flow.", answer('The codes.', ref('DeviceLogin'))],
   [
     'POST /v1/login/device/session',
     'pollDeviceLogin',
     'Asks whether the person has confirmed the device flow.',
-    answer('The token of a session, once the person has confirmed.', object),
+    answer('The token of a session, once the person has confirmed.', ref('DeviceSession')),
     body(objectOf({ device_code: text })),
   ],
   ['POST /v1/login/passkey/options', 'beginPasskeyLogin', 'Begins a login with a passkey.', webAuthn],

@@ -9,16 +9,23 @@ import { byOperation } from './input-validator.ts';
 /** If this lacks an operation, run `make generate`. */
 const validators: Readonly<Record<OperationName, ValidateFunction>> = byOperation;
 
+/** A schema can't limit the depth of a record in the input, and operations walk it recursively. */
+function isDeeperThan(levels: number, value: unknown): boolean {
+  return typeof value === 'object' && value !== null && (levels === 0 || Object.values(value).some((one) => isDeeperThan(levels - 1, one)));
+}
+
 /** Throws `invalid_argument` for the first fault. */
 export function checkInput(name: OperationName, input: unknown): void {
+  if (isDeeperThan(64, input)) throw new PhotonError('invalid_argument', 'is nested too deeply', { where: '$' });
   const validate = validators[name];
   if (validate(input)) return;
   const [error] = validate.errors ?? [];
   // The errors refer to the input.
   validate.errors = null;
   const isUnknown = error?.keyword === 'additionalProperties';
-  const problem = error && (isUnknown ? refusalOf(unknownOf(error, input, {}), 'the input') : problemOf(error, input));
-  throw new PhotonError('invalid_argument', problem?.message.replace(/; found .*/s, '') ?? 'is invalid', {
+  const problem =
+    error && (isUnknown ? refusalOf(unknownOf(error, input, {}), 'the input') : problemOf(error, input, { hidesValue: true }));
+  throw new PhotonError('invalid_argument', problem?.message ?? 'is invalid', {
     where: problem?.path.slice(0, 500) ?? '$',
     next: `See the input of ${name}: /v1/docs`,
   });

@@ -65,7 +65,7 @@ export async function call<N extends OperationName>(
     if (text === '') return;
     const line = JSON.parse(text) as OperationLine<ProgressOf<N>, ResultOf<N>>;
     if ('progress' in line) onProgress(line.progress);
-    else last = line;
+    else if (!('question' in line)) last = line;
   }).catch((error: unknown) => {
     throw signal?.aborted ? error : unanswered();
   });

@@ -107,46 +107,50 @@ const formats: Record<string, string> = {
   'date-time': 'must be a date and time of RFC 3339 with zone, such as 2026-12-01T08:30:00Z',
 };
 
-function formatSentence(format: string | undefined, error: ErrorObject): string | undefined {
-  const expected = format === undefined ? undefined : formats[format];
-  return expected && `${expected}; found ${show(error.data)}`;
+function formatRule(format: string | undefined): string | undefined {
+  return format === undefined ? undefined : formats[format];
 }
 
-/** Sentence for each broken rule; `schema` is the schema that contains the rule. */
-const sentences: Record<string, (error: ErrorObject, schema: Schema) => string> = {
-  type: (error) => `must be ${typeName(error.params['type'])}; found ${foundType(error.data)}`,
-  enum: (error, schema) => `${oneOf(schema)}; found ${show(error.data)}`,
-  minimum: (error, schema) => `${range(schema)}; found ${show(error.data)}`,
-  maximum: (error, schema) => `${range(schema)}; found ${show(error.data)}`,
-  minLength: (error) => `must have at least ${error.params['limit']} characters; found ${show(error.data)}`,
-  maxLength: (error) => `must have at most ${error.params['limit']} characters; found ${String(error.data).length}`,
-  minItems: (error) => `must have at least ${error.params['limit']} entries; found ${(error.data as unknown[]).length}`,
-  maxItems: (error) => `must have at most ${error.params['limit']} entries; found ${(error.data as unknown[]).length}`,
-  maxProperties: (error) => `must have at most ${error.params['limit']} entries; found ${Object.keys(error.data as object).length}`,
-  uniqueItems: (error) => `must not list anything twice; entries ${error.params['j']} and ${error.params['i']} are equal`,
-  format: (error) => formatSentence(String(error.params['format']), error) ?? `has the wrong format; found ${show(error.data)}`,
-  pattern: (error, schema) =>
-    formatSentence(schema.format, error) ??
-    `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}; found ${show(error.data)}`,
+/** For each broken rule what it demands, and what was found; `schema` is the schema that contains the rule. */
+const sentences: Record<string, (error: ErrorObject, schema: Schema) => [demand: string, found?: string | number]> = {
+  type: (error) => [`must be ${typeName(error.params['type'])}`, foundType(error.data)],
+  enum: (error, schema) => [oneOf(schema), show(error.data)],
+  minimum: (error, schema) => [range(schema), show(error.data)],
+  maximum: (error, schema) => [range(schema), show(error.data)],
+  minLength: (error) => [`must have at least ${error.params['limit']} characters`, show(error.data)],
+  maxLength: (error) => [`must have at most ${error.params['limit']} characters`, String(error.data).length],
+  minItems: (error) => [`must have at least ${error.params['limit']} entries`, (error.data as unknown[]).length],
+  maxItems: (error) => [`must have at most ${error.params['limit']} entries`, (error.data as unknown[]).length],
+  maxProperties: (error) => [`must have at most ${error.params['limit']} entries`, Object.keys(error.data as object).length],
+  uniqueItems: (error) => [`must not list anything twice; entries ${error.params['j']} and ${error.params['i']} are equal`],
+  format: (error) => [formatRule(String(error.params['format'])) ?? 'has the wrong format', show(error.data)],
+  pattern: (error, schema) => [
+    formatRule(schema.format) ?? `must match ${schema.pattern}${schema.description ? ` (${firstSentence(schema.description)})` : ''}`,
+    show(error.data),
+  ],
 };
+
+function sentenceOf(error: ErrorObject, schema: Schema, hidesValue: boolean): string {
+  const [demand, found] = sentences[error.keyword]?.(error, schema) ?? [error.message ?? 'is not allowed', show(error.data)];
+  return found === undefined || hidesValue ? demand : `${demand}; found ${found}`;
+}
 
 function firstSentence(description: string): string {
   return description.replace(/[.:](\s.*)?$/s, '');
 }
 
 /** Turns an error of ajv into a problem; undefined if the error only repeats another one (propertyNames). */
-export function problemOf(error: ErrorObject, root: unknown): Problem | undefined {
+export function problemOf(error: ErrorObject, root: unknown, { hidesValue = false } = {}): Problem | undefined {
   const at = pathOf(error.instancePath, root);
   const schema = (error.parentSchema ?? {}) as Schema;
   if (error.keyword === 'propertyNames') return undefined;
   if (error.keyword === 'required') return missing(error, at, schema);
   if (error.propertyName !== undefined) {
     const path = childPath(at, error.propertyName);
-    const rule = sentences[error.keyword]?.({ ...error, data: error.propertyName }, schema) ?? error.message;
+    const rule = sentenceOf({ ...error, data: error.propertyName }, schema, hidesValue);
     return { path, found: show(error.propertyName), rule: 'propertyNames', message: `the name ${rule}` };
   }
-  const sentence = sentences[error.keyword]?.(error, schema) ?? `${error.message ?? 'is not allowed'}; found ${show(error.data)}`;
-  const message = error.keyword === 'type' ? sentence + hintOn(at, error, root) : sentence;
+  const message = sentenceOf(error, schema, hidesValue) + (error.keyword === 'type' && !hidesValue ? hintOn(at, error, root) : '');
   const near =
     error.keyword === 'enum' && typeof error.data === 'string' ? nearest(error.data, (schema.enum ?? []).map(String)) : undefined;
   return { path: at, found: show(error.data), rule: error.keyword, message, ...(near !== undefined && { nearest: near }) };

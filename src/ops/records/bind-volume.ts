@@ -10,11 +10,12 @@ import type { OpContext } from '#ops/context.ts';
 import { mostSources } from '#plan/volumes/placement.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import { type Changed, readValid, validated } from './change.ts';
-import { parseWholeIds } from './kinds.ts';
+import { idOf, parseWholeIds } from './kinds.ts';
 import { readOne } from './read.ts';
 
 /** Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it is bound already or has no volume. */
-export async function bindVolume(context: OpContext, { node, slot: id }: { slot: string; node: string }): Promise<Changed> {
+export async function bindVolume(context: OpContext, input: { slot: string; node: string }): Promise<Changed> {
+  const [id, node] = [input.slot, idOf('node', input.node)];
   const [service = '', slot = ''] = parseWholeIds('volume', id);
   const [{ record }, found] = await Promise.all([readValid(context, 'service', [service]), readValid(context, 'node', [node])]);
   const subject = { run: record.run, slot: Number(slot) };

@@ -19,7 +19,7 @@ export const tour: Tour = async (ops, context) => {
     await assert.rejects(ops.createApiToken(as('admin'), { ...asked, ...wrong }), { code: 'invalid_argument' });
   assert.deepEqual([await ops.listApiTokens(as('operator')), await ops.listApiTokens(as('deployer'))], [[created], []]);
   await assert.rejects(ops.revokeApiToken(as('deployer'), created), { code: 'not_found' });
-  await ops.revokeApiToken(as('operator'), created);
+  await ops.revokeApiToken(as('operator'), { id: created.id });
   assert.match((await ops.createLoginLink(as('viewer'))).url, /^https:\/\/ops-1:8443\/login#photoncloud_link_/);
   for (const [type, list, end] of [
     ['session', ops.listSessions, ops.endSession],

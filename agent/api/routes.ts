@@ -4,7 +4,15 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { DebugSessions } from '#agent/debug/sessions.ts';
-import { parseArchivePath, parseGonePath, parseLogsPath, parseVolumesPath, usagePath, volumesPath } from '#api/agent-protocol.ts';
+import {
+  parseArchivePath,
+  parseGonePath,
+  parseHistoryPath,
+  parseLogsPath,
+  parseVolumesPath,
+  usagePath,
+  volumesPath,
+} from '#api/agent-protocol.ts';
 import { type ClientGate, refuse } from '#api/clients/gate.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
 import { parseImagePath } from '#api/image-protocol.ts';
@@ -60,6 +68,7 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
   route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
   route('GET', usagePath, exactly(usagePath), (client, _path, _, response) => answerUsage(options, client, response));
+  route('GET', `${usagePath}/:service`, parseHistoryPath, (client, name, _, response) => answerUsage(options, client, response, name));
   route('GET', volumesPath, exactly(volumesPath), (client, _path, _, response) => answerVolumes(options, client, response));
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (...given) => answerArchive(options, ...given));
   route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));

@@ -128,7 +128,14 @@ before(async () => {
       return Promise.resolve(name === 'data');
     },
   };
-  api = await openAgentApi({ ...options, ...noFunctions, images, logs, volumes, usage: { load: () => Promise.resolve(load) } });
+  api = await openAgentApi({
+    ...options,
+    ...noFunctions,
+    images,
+    logs,
+    volumes,
+    usage: { ...noFunctions.usage, load: () => Promise.resolve(load) },
+  });
   server = { name: 'the agent of node-1', host: '127.0.0.1', port: api.port, certificates: [own.fingerprint] };
 });
 

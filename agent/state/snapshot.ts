@@ -102,6 +102,7 @@ export class SnapshotMaker {
     const packetFilter = observed && { ...observed, local: await this.#context.localTargets.observe(reading, observed) };
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
+    const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());
     const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
     this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
     const base: NodeSnapshot = {
@@ -141,7 +142,7 @@ export class SnapshotMaker {
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
       secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },
       mesh,
-      caddy: this.#caddy(reading, machine, mesh),
+      caddy: this.#caddy(reading, machine, mesh, rootsPem),
       busy,
       waits,
     };
@@ -288,7 +289,7 @@ export class SnapshotMaker {
     };
   }
 
-  #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot): CaddySnapshot {
+  #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot, rootsPem: string | undefined): CaddySnapshot {
     const { interfaces, config, paths } = this.#context;
     const process: Observed<ProcessView> = machine.processes.known
       ? { known: true, value: this.#namedProcess(machine.processes.value, caddyProcess) }
@@ -305,6 +306,7 @@ export class SnapshotMaker {
       mode: config.caddy.mode,
       listen: config.caddy.listen,
       ...(config.caddy.mode === 'managed' && { files: caddyFiles(paths) }),
+      rootsPem,
       table: reading.desired.table,
       tableUnknown: reading.desired.tableUnknown ?? false,
       running: machine.caddy,

@@ -86,6 +86,14 @@ export class MachineRoutes {
       if (!request.raw.complete && request.raw.httpVersionMajor === 1) reply.header('connection', 'close');
       void send(reply, this.callers.refusal(fromFastify(thrown), request));
     });
+    // Through the Caddy of the dashboard, a machine would seem to join from the controller's own address.
+    app.addHook('onRequest', async ({ headers }, reply) => {
+      if (headers['x-forwarded-host'] === undefined) return undefined;
+      return send(reply, {
+        status: 404,
+        body: { code: 'not_found', message: "machines must use a controller's own address, not a proxy" },
+      });
+    });
     app.get(paths.health, async () => ({ status: 'ok' }));
     app.get(paths.ca, async () => ({ bundle_pem: authorities.bundlePem() }));
     app.post(paths.join, async (request, reply) => send(reply, await this.#join(request)));

@@ -15,11 +15,13 @@ export interface Browser {
   close(): Promise<void>;
 }
 
-export async function startBrowser(): Promise<Browser> {
+/** `named`: a host name that the test uses. */
+export async function startBrowser(named?: { host: string; address: string }): Promise<Browser> {
   startsRealPart('Chromium');
   // Passkeys need a page without an error of its certificate, so the flag is used instead of Playwright's option.
   const args = ['--ignore-certificate-errors', '--disable-gpu'];
-  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args, timeout: patienceMs });
+  if (named) args.push(`--host-resolver-rules=MAP ${named.host} ${named.address}`);
+  const browser = await chromium.launch({ executablePath: join(import.meta.dirname, 'chromium.pl'), args, timeout: patienceMs });
   const faults: string[] = [];
   const open = async (link?: string): Promise<Page> => {
     const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
@@ -27,6 +29,7 @@ export async function startBrowser(): Promise<Browser> {
     page.on('pageerror', (error) => faults.push(error.stack ?? error.message));
     page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
     page.on('request', (request) => {
+      if (new URL(request.url()).hostname === named?.host) return;
       if (!request.isNavigationRequest() && !/^https?:\/\/(127\.|localhost[:/])/.test(request.url()))
         faults.push(`a request to ${request.url()}`);
     });

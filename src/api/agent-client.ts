@@ -13,6 +13,7 @@ import { PhotonError } from '#model/errors.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
+import { type History, parseHistory } from '#plan/usage/history.ts';
 import { type NodeLoad, parseNodeLoad } from '#plan/usage/usage.ts';
 import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';
 import { type GoneInstance, type LogItem, plainText } from './agent-protocol.ts';
@@ -63,6 +64,11 @@ export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInsta
 /** The usage of a node and its instances. Throws as `readLines`. */
 export async function* readUsage(request: AgentRequest): AsyncGenerator<NodeLoad> {
   for await (const lines of readLines(request)) yield* lines.map(parseNodeLoad);
+}
+
+/** The usage of a service in the last hour. Throws as `readLines`. */
+export async function* readHistory(request: AgentRequest): AsyncGenerator<History> {
+  for await (const lines of readLines(request)) yield* lines.map(parseHistory);
 }
 
 /** The volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is in use. */

@@ -3,6 +3,7 @@
 //   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
 // tunnel-protocol.ts defines GET /v1/tunnel, and image-protocol.ts GET /v1/images.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/usage/usage.ts)
+//   GET /v1/usage/{service} → 200, {history} (src/plan/usage/history.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
@@ -54,6 +55,15 @@ export function plainText(text: string): string {
 export const mostTail = 100_000;
 
 export const usagePath = '/v1/usage';
+
+export function historyPath(service: string): string {
+  return `${usagePath}/${service}`;
+}
+
+/** The service; undefined for any other URL. */
+export function parseHistoryPath(text: string): string | undefined {
+  return /^\/v1\/usage\/([a-z0-9-]{1,63})$/.exec(text)?.[1];
+}
 export const volumesPath = '/v1/volumes';
 
 /** For DELETE. The name is not escaped. */

@@ -4,14 +4,25 @@ import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import { type AgentRequest, type AgentServer, openChannel, readGone, readItems, readUsage, readVolumes } from './agent-client.ts';
+import {
+  type AgentRequest,
+  type AgentServer,
+  openChannel,
+  readGone,
+  readHistory,
+  readItems,
+  readUsage,
+  readVolumes,
+} from './agent-client.ts';
 import {
   archivePath,
   type GoneInstance,
   type VolumeArchive,
   gonePath,
+  historyPath,
   type LogItem,
   type LogQuery,
   logsPath,
@@ -88,6 +99,12 @@ export class ClusterAgents {
     for await (const part of asked) load = part;
     if (!load) throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
     return load;
+  }
+
+  async history(nodeId: string, service: string, signal: AbortSignal): Promise<History> {
+    const ask = (request: AgentRequest) => readHistory({ ...request, answerMs: usageAnswerMs });
+    for await (const history of this.#ask(nodeId, historyPath(service), signal, ask)) return history;
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
   }
 
   async volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]> {

@@ -1,9 +1,16 @@
 // The pages of the dashboard. Those with a `label` are in the navigation, in this order.
 import type { ComponentType } from 'react';
 import type { OperationName } from './api/types.ts';
+import { Audit } from './pages/audit.tsx';
+import { Deploy } from './pages/deploy/index.tsx';
+import { Jobs } from './pages/jobs.tsx';
+import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
+import { People } from './pages/people.tsx';
+import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack.tsx';
+import { Volumes } from './pages/volumes.tsx';
 
 export interface PageRoute {
   /** A pattern of wouter; the page reads its parts with `useParams`. */
@@ -18,4 +25,11 @@ export const routes: readonly PageRoute[] = [
   { path: '/', page: Overview, label: 'Overview' },
   { path: '/stacks/:stack', page: Stack },
   { path: '/services/:name/:tab?', page: Service },
+  { path: '/deploy/:stack?', page: Deploy, label: 'Deploy', needs: 'deployStack' },
+  { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
+  { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
+  { path: '/volumes', page: Volumes, label: 'Volumes', needs: 'listVolumes' },
+  { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
+  { path: '/people', page: People, label: 'People' },
+  { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },
 ];

@@ -1664,6 +1664,10 @@ export interface ClusterMeta {
   ingress?: IngressProxies;
   acme?: Acme;
   /**
+   * Host name of the dashboard and the API. Only ingress nodes that run a controller serve it, with a certificate of the ACME server. No service gets a route for it.
+   */
+  dashboard_host?: string;
+  /**
    * Timings of the cluster.
    */
   timings?: {
@@ -2104,6 +2108,26 @@ export interface IngressTable {
      * Version of the internal CA. After a change, the node replaces its certificates.
      */
     internal_ca?: string;
+  };
+  /**
+   * Only on the machine of a controller.
+   */
+  dashboard?: {
+    host: Hostname;
+    /**
+     * An IPv4 or IPv6 address, without port or zone.
+     */
+    ip: string;
+    /**
+     * A TCP port.
+     */
+    port: number;
+    /**
+     * The other nodes that serve it. Only they get its ACME challenges.
+     *
+     * @maxItems 1000
+     */
+    peers: Ip[];
   };
   /**
    * The secrets of the routes. The node gets exactly these versions.

@@ -7,7 +7,9 @@ import { credentialRules, type CredentialType, describeRoles, type Holder, inclu
 import type { RoleBinding } from '#plan/access/person.ts';
 import type { Credentials } from '#store/credentials.ts';
 import type { OpContext } from './context.ts';
+import { readOne } from './records/read.ts';
 import { checkStackName } from './stacks/convert.ts';
+import { listHostCertificates } from './tls.ts';
 
 /** The context of operations on credentials. */
 export interface CredentialsContext extends OpContext {
@@ -92,12 +94,20 @@ export function deletePasskey(context: CredentialsContext, { id }: { id: string 
 /** A link that logs a browser in once, with the caller's roles. Throws `api_unreachable` if no controller runs. */
 export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; expires_at: string }> {
   const { credentials, holder, urls } = context.logins;
-  const [url] = await urls();
+  const url = (await publicUrlOf(context)) ?? (await urls())[0];
   if (url === undefined)
     throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
   const { record, secret } = await credentials.create({ type: 'link', ...holder });
   // A browser sends the fragment to no server, and in no Referer.
   return { url: `${url}/login#${secret}`, expires_at: record.expires_at };
+}
+
+/** The dashboard's host name, once a node has its certificate. */
+async function publicUrlOf(context: OpContext): Promise<string | undefined> {
+  const found = await readOne(context, 'cluster', []);
+  const host = found?.ok && found.kind === 'cluster' ? found.entry.record.dashboard_host : undefined;
+  if (host === undefined) return undefined;
+  return (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid') ? `https://${host}` : undefined;
 }
 
 function manages(holder: Holder, roles: readonly RoleBinding[]): boolean {

@@ -96,6 +96,6 @@ export { pushImage } from './agents/images.ts';
 export { readFailedOutput, readLastOutput } from './agents/logs/last-output.ts';
 export { readLogs } from './agents/logs/read.ts';
 export { findTunnelDestination } from './agents/tunnels.ts';
-export { listUsage, watchUsage } from './agents/usage.ts';
+export { listUsage, usageHistory, watchUsage } from './agents/usage.ts';
 export { deleteVolume } from './agents/volumes/delete.ts';
 export { listVolumes, showVolume } from './agents/volumes/read.ts';

@@ -149,6 +149,12 @@ const agents: Row[] = [
     { parameters: [{ ...query('name', 'Of an instance or a service.'), required: true }] },
   ],
   [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
+  [
+    `GET ${node}/usage/{service}`,
+    'relayUsageHistory',
+    'The usage of a service on a node in the last hour.',
+    answer('The history.', object),
+  ],
   [`GET ${node}/volumes`, 'relayVolumes', 'The volumes of a node.', lines('One volume')],
   [`DELETE ${node}/volumes/{volume}`, 'relayVolumeDeletion', 'Deletes a volume with its data.', { 200: { description: 'It is deleted.' } }],
   [

@@ -3,7 +3,15 @@
 // person may not see.
 import type { FastifyInstance } from 'fastify';
 import type { WebSocket } from 'ws';
-import { ownPrograms, parseArchivePath, parseGonePath, parseLogsPath, parseVolumesPath, usagePath } from '#api/agent-protocol.ts';
+import {
+  ownPrograms,
+  parseArchivePath,
+  parseGonePath,
+  parseHistoryPath,
+  parseLogsPath,
+  parseVolumesPath,
+  usagePath,
+} from '#api/agent-protocol.ts';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
@@ -26,6 +34,8 @@ export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
 /** Undefined if agents have no such path. `isFiltered`: the caller filters lists. */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
+  const measured = parseHistoryPath(path);
+  if (measured !== undefined) return { function: 'usage', service: measured };
   const archive = parseArchivePath(path);
   if (archive) return { function: 'archives', volume: archive.volume };
   const volumes = parseVolumesPath(path);
@@ -81,6 +91,7 @@ export function agentsOf(access: AgentAccess, person: Person): Agents<WebSocket>
       const load = await agents.usage(...given);
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
     },
+    history: (...given) => agents.history(...given),
     logs: (...given) => agents.logs(...given),
     deleteVolume: (...given) => agents.deleteVolume(...given),
     keepImage: (...given) => agents.keepImage(...given),

@@ -1,12 +1,20 @@
 // The person who has logged in, and what their roles allow. The controller decides; the dashboard only asks.
 import { useQuery } from '@tanstack/react-query';
-import { loginPaths } from '#api/people-protocol.ts';
-import { call, post, statusOf } from './client.ts';
+import { type LoginMethods, loginPaths } from '#api/people-protocol.ts';
+import { call, post, send, statusOf } from './client.ts';
 import type { OperationName } from './types.ts';
 
 /** Fails with the status 401 without a session. */
 export function usePerson() {
   return useQuery({ queryKey: ['whoAmI'], queryFn: () => call('whoAmI', {}), meta: { watch: [] }, refetchInterval: false });
+}
+
+export function useLoginMethods() {
+  return useQuery({
+    queryKey: ['login'],
+    queryFn: async () => (await (await send(loginPaths.methods)).json()) as LoginMethods,
+    meta: { watch: [] },
+  });
 }
 
 /** False until the answer has arrived. Without `stack`: for the cluster, or for any stack of the person. */

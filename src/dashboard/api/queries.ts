@@ -1,5 +1,5 @@
 // Reads through operations. Each query names the records that it depends on, and live.ts repeats it when one of them changes.
-import { QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { keepPreviousData, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
 import { call, statusOf } from './client.ts';
 import type { InputOf, Kind, OperationName, RecordOf, ResultOf } from './types.ts';
 
@@ -22,14 +22,17 @@ interface Reading {
   enabled?: boolean;
   /** For answers that change without a record, such as usage. */
   everyMs?: number;
+  /** Shows the answer for the previous input until the new one has arrived. */
+  keepsPrevious?: boolean;
 }
 
-function optionsOf<N extends OperationName>(name: N, input: InputOf<N>, { enabled = true, everyMs, watch }: Reading) {
+function optionsOf<N extends OperationName>(name: N, input: InputOf<N>, { enabled = true, everyMs, keepsPrevious, watch }: Reading) {
   return {
     queryKey: [name, input],
     queryFn: ({ signal }: { signal: AbortSignal }) => call(name, input, { signal }),
     meta: { watch },
     enabled,
+    ...(keepsPrevious && { placeholderData: keepPreviousData }),
     ...(everyMs !== undefined && { refetchInterval: everyMs }),
   };
 }

@@ -1,9 +1,10 @@
 // Logs in by a link, a passkey or the cluster's OIDC provider. Also shown at any other address once the session has ended.
 import { startAuthentication } from '@simplewebauthn/browser';
-import { useMutation, useQuery } from '@tanstack/react-query';
+import { useMutation } from '@tanstack/react-query';
 import { useEffect } from 'react';
-import { type LoginMethods, loginPaths } from '#api/people-protocol.ts';
-import { post, send } from '#dashboard/api/client.ts';
+import { loginPaths } from '#api/people-protocol.ts';
+import { post } from '#dashboard/api/client.ts';
+import { useLoginMethods } from '#dashboard/api/person.ts';
 import { Failure, Loading, Notice } from '#dashboard/ui/layout.tsx';
 import { Logo } from '#dashboard/ui/logo.tsx';
 import { Command } from '#dashboard/ui/text.tsx';
@@ -13,10 +14,7 @@ async function logInByPasskey(): Promise<void> {
 }
 
 export function Login() {
-  const { data: methods } = useQuery({
-    queryKey: ['login'],
-    queryFn: async () => (await (await send(loginPaths.methods)).json()) as LoginMethods,
-  });
+  const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({
     networkMode: 'always',
     mutationFn: (logIn: () => Promise<void>) => logIn(),

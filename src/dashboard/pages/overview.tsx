@@ -5,8 +5,18 @@ import { useMay } from '#dashboard/api/person.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Command, count, Status, wordsOf } from '#dashboard/ui/text.tsx';
-import { byUrgency, Events, Problems, serviceKinds, ServiceStatus, type ServiceSummary, ServiceTable, stateOf } from './subjects.tsx';
+import { Command, count, Status } from '#dashboard/ui/text.tsx';
+import {
+  byUrgency,
+  Events,
+  NodeStatus,
+  Problems,
+  serviceKinds,
+  ServiceStatus,
+  type ServiceSummary,
+  ServiceTable,
+  stateOf,
+} from './subjects.tsx';
 
 export function Overview() {
   const problems = useOperation('listProblems', {});
@@ -98,7 +108,6 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
 
 function Nodes() {
   const nodes = useRecords('node');
-  const tones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
   return (
     <Section title="Nodes" note={nodes.data?.length || undefined}>
       <Loaded query={nodes}>
@@ -110,15 +119,7 @@ function Nodes() {
             keyOf={({ node_id: id }) => id}
             columns={[
               { title: 'Node', cell: ({ node_id: id }) => <Link href={`/nodes/${id}`}>{id}</Link> },
-              {
-                title: 'State',
-                cell: ({ intent, state = 'pending' }) =>
-                  state === 'active' && intent === 'cordoned' ? (
-                    <Status tone="idle">Cordoned</Status>
-                  ) : (
-                    <Status tone={tones[state]}>{wordsOf(state)}</Status>
-                  ),
-              },
+              { title: 'State', cell: (node) => <NodeStatus node={node} /> },
               { title: 'Address', kind: 'number', cell: ({ ip }) => <span className="muted">{ip}</span> },
             ]}
           />

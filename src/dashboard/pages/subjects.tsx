@@ -1,7 +1,7 @@
 // How several pages show services, problems and events.
-import { useState } from 'react';
+import { Fragment, useState } from 'react';
 import { Link } from 'wouter';
-import type { ResultOf } from '#dashboard/api/types.ts';
+import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Empty } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
@@ -27,6 +27,36 @@ export function byUrgency(services: readonly ServiceSummary[]): ServiceSummary[]
 export function ServiceStatus({ service }: { service: ServiceSummary }) {
   const { label, tone } = stateOf(service);
   return <Status tone={tone}>{label}</Status>;
+}
+
+const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
+
+export function NodeStatus({ node: { intent, state = 'pending' } }: { node: RecordOf<'node'> }) {
+  if (state === 'active' && intent === 'cordoned') return <Status tone="idle">Cordoned</Status>;
+  return <Status tone={nodeTones[state]}>{wordsOf(state)}</Status>;
+}
+
+export const instanceTones: Record<RecordOf<'instance'>['state'], Tone> = {
+  ready: 'good',
+  completed: 'good',
+  starting: 'busy',
+  unhealthy: 'bad',
+  draining: 'idle',
+  gone: 'idle',
+};
+
+export function InstanceStatus({ instance: { state } }: { instance: RecordOf<'instance'> }) {
+  return <Status tone={instanceTones[state]}>{wordsOf(state)}</Status>;
+}
+
+export function ServiceLinks({ names }: { names: readonly string[] }) {
+  if (names.length === 0) return <span className="muted">None</span>;
+  return names.map((name, at) => (
+    <Fragment key={name}>
+      {at > 0 && ', '}
+      <Link href={`/services/${name}`}>{name}</Link>
+    </Fragment>
+  ));
 }
 
 export function ServiceTable({ services, first }: { services: readonly ServiceSummary[]; first: number }) {

@@ -94,7 +94,7 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
   return { preview: dryRun && preview, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
 }
 
-const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'rollbackStack', 'putRecord', 'writeEdit']);
+const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'rollbackStack', 'putRecord', 'writeEdit', 'setSecret']);
 
 function Confirmation<N extends OperationName>(props: ActionProps<N> & { onClose: () => void }) {
   const { label, title, changes, command, look, isIncomplete, children, showResult, onDone, onClose } = props;

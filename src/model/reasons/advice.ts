@@ -154,6 +154,8 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `start a node with Caddy and the role ingress, or add the role to one: ${edit}. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
   routes_pending: ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
   host_taken: ({ edit }) => `choose another host name, or first remove it from the other stack: ${edit}`,
+  host_reserved: ({ edit }) => `choose another host name: ${edit}`,
+  dashboard_unserved: 'add the role ingress to the node of a control-plane machine: photoncloud-ctl edit node NODE',
   auth_refused: 'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
   route_conflict: ({ edit }) => `remove the route from one of the services: ${edit}`,
   tls_conflict: ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,

@@ -28,6 +28,14 @@ export const clusterReasons = {
     ({ host, service, holder, owned, stack }) =>
       `${service} gets no route for ${host}: ${owned} belongs to ${stack === undefined ? 'the services without a stack' : `the stack ${stack}`}, by a route of ${holder}`,
   ),
+  host_reserved: row(
+    { host: 'text', service: 'text', dashboard: 'text' },
+    ({ host, service, dashboard }) => `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
+  ),
+  dashboard_unserved: row(
+    { host: 'text' },
+    ({ host }) => `no node serves the dashboard at ${host}: no ingress node has the address of a controller`,
+  ),
   auth_refused: row(
     { service: 'text', target: 'text', problem: 'text' },
     ({ service, target, problem }) => `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,

@@ -5,6 +5,7 @@ import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/generated.ts';
 import type { OpContext } from '#ops/context.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
+import type { History } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 
@@ -24,6 +25,8 @@ export interface Agents<Channel = unknown> {
   goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
   /** The usage of a node and its instances. */
   usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
+  /** The usage of a service on a node in the last hour. */
+  history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;

@@ -1,11 +1,16 @@
-// Reads the current usage, as the agents of all nodes report it.
+// Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
 import { asPhotonError, PhotonError } from '#model/errors.ts';
+import type { Resources } from '#model/generated.ts';
+import { timestamp } from '#model/time.ts';
 import type { OpContext } from '#ops/context.ts';
+import { readValid } from '#ops/records/change.ts';
+import { idOf } from '#ops/records/kinds.ts';
 import { checkExists, idsOfFound, listKind } from '#ops/records/read.ts';
+import { historyStepMs, historySteps, sumHistories } from '#plan/usage/history.ts';
 import { type Row, rowsOf, type Subject, subjects } from '#plan/usage/rows.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
-import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withTimeLimit } from './context.ts';
+import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withAgents, withTimeLimit } from './context.ts';
 
 const everyMs = 2000;
 /** Time limit of an answer. An agent needs two seconds if it has no recent measurement. */
@@ -20,9 +25,15 @@ export interface UsageEvent {
   unanswered: Unanswered[];
 }
 
+export interface UsageQuery {
+  subject: Subject;
+  /** Asks only this node. */
+  node?: string | undefined;
+}
+
 /** The usage of services, nodes or instances, the busiest first; empty if the signal fires. Throws `invalid_argument` and `api_denied`. */
-export async function* listUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UnansweredEvent, Row[]> {
-  for await (const { rows, unanswered } of measure(context, subject, answerMs)) {
+export async function* listUsage(context: AgentsContext, query: UsageQuery): AsyncGenerator<UnansweredEvent, Row[]> {
+  for await (const { rows, unanswered } of measure(context, query, answerMs)) {
     for (const node of unanswered) yield { type: 'unanswered', ...node };
     return rows;
   }
@@ -31,10 +42,38 @@ export async function* listUsage(context: AgentsContext, { subject }: { subject:
 
 /** Yields the usage every two seconds, until the signal fires. Throws as `listUsage`. */
 export function watchUsage(context: AgentsContext, { subject }: { subject: Subject }): AsyncGenerator<UsageEvent, void> {
-  return measure(context, subject, frameMs);
+  return measure(context, { subject }, frameMs);
 }
 
-async function* measure(context: AgentsContext, subject: Subject, patienceMs: number): AsyncGenerator<UsageEvent, void> {
+/** `points`: one for each minute, the last one now. They lack what ran on the `unanswered` nodes. */
+export interface UsageHistory {
+  points: ({ at: string } & Resources)[];
+  unanswered: Unanswered[];
+}
+
+/** The usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`. */
+export async function usageHistory(context: AgentsContext, input: { service: string }): Promise<UsageHistory> {
+  const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
+  // Also the nodes that its instances have left.
+  const nodes = await nodeIdsOf(context);
+  const unanswered: Unanswered[] = [];
+  const histories = await withAgents(context, (agents) => {
+    const ask = (id: string) =>
+      withTimeLimit(context, answerMs, (signal) => agents.history(id, name, signal)).catch((thrown: unknown) => {
+        unanswered.push({ node_id: id, message: failureOf(id, thrown) });
+        return [];
+      });
+    return Promise.all(nodes.map(ask));
+  });
+  const startMs = context.clock.now() - historySteps * historyStepMs;
+  return { points: sumHistories(histories).map((one, at) => ({ at: timestamp(startMs + at * historyStepMs), ...one })), unanswered };
+}
+
+async function nodeIdsOf(context: OpContext): Promise<string[]> {
+  return (await listKind(context, 'node')).map((one) => idsOfFound(one)[0] ?? '');
+}
+
+async function* measure(context: AgentsContext, { node, subject }: UsageQuery, patienceMs: number): AsyncGenerator<UsageEvent, void> {
   if (!subjects.includes(subject))
     throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} has no usage`, { expected: `one of ${subjects.join(', ')}` });
   await checkExists(context);
@@ -44,7 +83,7 @@ async function* measure(context: AgentsContext, subject: Subject, patienceMs: nu
   try {
     const nodes = new NodeLoads({ ...context, signal }, agents);
     while (!signal.aborted) {
-      const { loads, unanswered } = await nodes.read(patienceMs);
+      const { loads, unanswered } = await nodes.read(patienceMs, node);
       if (signal.aborted) return;
       yield { type: 'usage', rows: rowsOf(subject, loads), unanswered };
       await context.clock.sleep(everyMs, signal).catch(() => undefined);
@@ -69,10 +108,10 @@ class NodeLoads {
   }
 
   /** Asks all nodes at the same time. */
-  async read(patienceMs: number): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
+  async read(patienceMs: number, only?: string): Promise<{ loads: { nodeId: string; load: NodeLoad }[]; unanswered: Unanswered[] }> {
     const { clock, signal } = this.#context;
-    this.#nodes = await listKind(this.#context, 'node').then(
-      (found) => found.map((one) => idsOfFound(one)[0] ?? ''),
+    this.#nodes = await nodeIdsOf(this.#context).then(
+      (ids) => ids.filter((id) => only === undefined || id === only),
       (thrown: unknown) => {
         // While the store does not answer, the known nodes still do.
         if (this.#nodes.length > 0) return this.#nodes;
@@ -93,13 +132,15 @@ class NodeLoads {
 
   async #ask(nodeId: string): Promise<void> {
     const asked = withTimeLimit(this.#context, answerMs, (signal) => this.#agents.usage(nodeId, signal));
-    const answer = await asked.catch((thrown: unknown) => {
-      const { code, message } = asPhotonError(thrown);
-      return code === 'api_unreachable' ? silenceOf(nodeId) : `${nodeId}: ${message}`;
-    });
+    const answer = await asked.catch((thrown: unknown) => failureOf(nodeId, thrown));
     this.#answers.set(nodeId, answer);
     this.#open.delete(nodeId);
   }
+}
+
+function failureOf(nodeId: string, thrown: unknown): string {
+  const { code, message } = asPhotonError(thrown);
+  return code === 'api_unreachable' ? silenceOf(nodeId) : `${nodeId}: ${message}`;
 }
 
 function silenceOf(nodeId: string): string {

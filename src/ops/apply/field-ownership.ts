@@ -25,6 +25,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     mesh_access: 'kept',
     acme: 'kept',
     ingress: 'kept',
+    dashboard_host: 'operator',
     timings: 'kept',
   },
   node: {

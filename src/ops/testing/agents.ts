@@ -7,6 +7,7 @@ import { keyOf } from '#model/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/agents/context.ts';
 import type { ImagesContext } from '#ops/agents/images.ts';
 import type { OpContext } from '#ops/context.ts';
+import { type History, usageByService } from '#plan/usage/history.ts';
 import type { NodeLoad } from '#plan/usage/usage.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
@@ -54,6 +55,10 @@ export class MemoryAgents implements Agents<never> {
 
   async usage(nodeId: string): Promise<NodeLoad> {
     return this.#node(nodeId).load ?? { resources: {}, disks: [], instances: [] };
+  }
+
+  async history(nodeId: string, service: string): Promise<History> {
+    return [usageByService(await this.usage(nodeId)).get(service) ?? null];
   }
 
   async volumes(nodeId: string): Promise<NodeVolume[]> {

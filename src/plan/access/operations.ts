@@ -163,6 +163,7 @@ export const operationRules = {
   readLogs: { role: 'viewer', forStacks: true },
   findTunnelDestination: { role: 'viewer', forStacks: true },
   listUsage: { role: 'viewer', forStacks: true },
+  usageHistory: { role: 'viewer', forStacks: true },
   watchUsage: { role: 'viewer', forStacks: true },
 
   // Volumes

@@ -13,12 +13,13 @@ import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterAction, RecordWrite } from './state/actions.ts';
 import { meshOf } from './services/assignments.ts';
 import { planAction, type PlanContext, remove } from './context.ts';
+import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { sameJson } from '#model/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
-import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
+import { type HostOwner, settleHosts, type Statuses, wildcardOf } from './host-owners.ts';
 import { isHttpRoute } from '#model/routes.ts';
 import type { NodeView } from './nodes/node-health.ts';
 import type { ReportedCondition } from './status.ts';
@@ -71,10 +72,12 @@ export function planIngress(context: PlanContext): IngressPlan {
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
+  const dashboards = settleDashboard(context.snapshot.tables, serving);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
-    const https = httpsOf(context, node.id, hosts, serving);
-    for (const called of publish(context, node, node.entry.record, { claims, https, secrets, streamsOf }, unreported))
+    const dashboard = dashboards.get(node.id);
+    const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
+    for (const called of publish(context, node, node.entry.record, { claims, dashboard, https, secrets, streamsOf }, unreported))
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -150,6 +153,14 @@ function settleClaims(context: PlanContext, reported: Map<string, ReportedCondit
     const { at, claim, key } = conflict;
     report(claim.service, { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` });
   }
+  const dashboard = dashboardHostOf(tables);
+  // On the other nodes, a wildcard would get the dashboard's requests with their sessions.
+  const isReserved = ({ host }: Claim): boolean => dashboard !== undefined && [dashboard, wildcardOf(dashboard)].includes(host);
+  for (const { host, service } of settled.claims.filter(isReserved)) {
+    const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
+    report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
+  }
+  settled.claims = settled.claims.filter((claim) => !isReserved(claim));
   for (const claim of settled.claims.sort(bySpecificity)) {
     const {
       options: { forward_auth: auth },
@@ -225,9 +236,10 @@ function isBehind(context: PlanContext, node: NodeView): boolean {
   return true;
 }
 
-/** What all ingress nodes serve. */
+/** What an ingress node serves. */
 interface Served {
   claims: readonly Claim[];
+  dashboard: IngressTable['dashboard'];
   https: IngressTable['https'];
   secrets: IngressTable['secrets'];
   streamsOf: StreamsOfNode;
@@ -241,7 +253,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  { claims, https, secrets, streamsOf }: Served,
+  { claims, dashboard, https, secrets, streamsOf }: Served,
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -285,17 +297,19 @@ function publish(
   if (
     !table ||
     !sameJson(table.record.routes, routes) ||
+    !sameJson(table.record.dashboard, dashboard) ||
     !sameJson(table.record.https, https) ||
     !sameJson(table.record.secrets, secrets) ||
     !sameJson(table.record.proxies, proxies)
   ) {
-    const { https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
+    const { dashboard: _dashboard, https: _previous, proxies: _proxies, secrets: _secrets, ...kept } = table?.record ?? {};
     const next: IngressTable = {
       ...kept,
       ...(proxies && { proxies }),
       // The replacement of an unreadable table needs a higher revision than the agent has applied.
       revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
       listen: table?.record.listen ?? [],
+      ...(dashboard && { dashboard }),
       ...(https && { https }),
       ...(secrets && { secrets }),
       routes,

@@ -119,3 +119,14 @@ test('an internal certificate is replaced a month before its expiry, and after a
   };
   assert.deepEqual([issues(31, 'new'), issues(29, 'new'), issues(31, 'old')], [0, 1, 1]);
 });
+
+test('a challenge for the dashboard reaches only control-plane machines, and without roots Caddy passes no request on', () => {
+  const hosts = ['shop.com', 'cloud.com'].map((host) => ({ host, tls: 'acme' as const }));
+  const dashboard = { host: 'cloud.com', ip: '192.0.2.1', port: 7443, peers: ['192.0.2.2'] };
+  const served = { revision: 1, listen: [], routes: [], dashboard, https: { hosts, peers: ['192.0.2.2', '192.0.2.3'] } };
+  const { routes } = desiredServer(served, { listen: [':80', ':443'], files, running: { known: true, value: undefined } }, []);
+  const dialed = (host: string) =>
+    routes.flatMap((route) => (JSON.stringify(route).includes(host) && JSON.stringify(route).match(/192[\d.:]+/g)) || []);
+  assert.deepEqual(dialed('shop.com'), ['192.0.2.2:80', '192.0.2.3:80']);
+  assert.deepEqual(dialed('cloud.com'), ['192.0.2.2:80']);
+});

@@ -11,6 +11,7 @@ import { noRoute, routeErrorHeader } from '#model/route-options.ts';
 import type { AccountSource } from './basic-auth.ts';
 import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/validation/rules.ts';
+import { dashboardRoutes } from './dashboard.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import { type CaddySnapshot, type CaddyServer, type CaddyWrite, meshProcessOf, type NodeSnapshot } from './snapshot.ts';
 import { type LoadedPem, loadedPems, planRouteSecrets } from './route-secrets.ts';
@@ -32,11 +33,11 @@ function pathMatcher(path: string): { path: string[] } | object {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 
-type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen'> & AccountSource;
+type Serving = Pick<CaddySnapshot, 'features' | 'files' | 'listen' | 'rootsPem'> & AccountSource;
 
 /** Where Caddy listens. Without a route it leaves its ports to apps. */
 export function addressesOf(table: IngressTable, { listen }: Pick<Serving, 'listen'>): string[] {
-  if (table.routes.length === 0) return [];
+  if (table.routes.length === 0 && !table.dashboard) return [];
   return table.listen.length > 0 ? table.listen : [...listen];
 }
 
@@ -54,7 +55,12 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
     terminal: true,
   }));
   const https = httpsServer(table, caddy, listen, desiredPems(table, caddy));
-  return { listen, ...https, ...proxySettings(table, caddy), routes: [...https.routes, ...routes, catchAll] };
+  return {
+    listen,
+    ...https,
+    ...proxySettings(table, caddy),
+    routes: [...https.routes, ...dashboardRoutes(table, caddy), ...routes, catchAll],
+  };
 }
 
 function desiredPems(table: IngressTable, caddy: Serving): LoadedPem[] {

@@ -46,13 +46,21 @@ function askPeer(ip: string): object {
 /** Caddy answers the challenges of its own orders before any route. */
 function challengeRoutes(table: IngressTable): object[] {
   const refusal = { match: [{ header: { [passedOn]: [] } }], handle: [unknownChallenge], terminal: true };
-  const host = orderedHosts(table);
-  if (host.length === 0) return [refusal];
-  const match = { protocol: 'http', method: ['GET'], host, path: ['/.well-known/acme-challenge/*'] };
-  return [refusal, { match: [match], handle: [...(table.https?.peers ?? []).map(askPeer), unknownChallenge], terminal: true }];
+  const passing = (host: string[], peers: readonly string[]): object[] => {
+    const match = { protocol: 'http', method: ['GET'], host, path: ['/.well-known/acme-challenge/*'] };
+    return host.length === 0 ? [] : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
+  };
+  const { dashboard, https } = table;
+  const ofServices = orderedHosts(table).filter((host) => host !== dashboard?.host);
+  // A peer that answers a challenge gets a certificate for its host.
+  return [refusal, ...passing(ofServices, https?.peers ?? []), ...(dashboard ? passing([dashboard.host], dashboard.peers) : [])];
 }
 
-const toHttps = { handler: 'static_response', status_code: 308, headers: { Location: ['https://{http.request.host}{http.request.uri}'] } };
+export const toHttps = {
+  handler: 'static_response',
+  status_code: 308,
+  headers: { Location: ['https://{http.request.host}{http.request.uri}'] },
+};
 
 /** Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further exceptions. */
 function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {

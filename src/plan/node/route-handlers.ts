@@ -194,6 +194,9 @@ function forwardAuth(
 /** The sidecar's codes for a service without a usable instance. */
 const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
 
+/** Each change of any route replaces a proxy's handler, which closes its websockets after this time. */
+export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
+
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   const { request_headers: own = {}, sticky, unavailable_page: page } = route;
   const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));
@@ -202,8 +205,7 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
     ...proxyTo(route.upstream_addr, door),
     ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),
     headers: { request: headerOperations(headers) },
-    // Each change of any route replaces this handler, which closes its websockets after this time.
-    ...(door.has('stream_close_delay') && { stream_close_delay: '3650d' }),
+    ...streamSettings(door.has('stream_close_delay')),
     ...(page !== undefined && {
       handle_response: [{ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] }],
     }),

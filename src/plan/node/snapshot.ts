@@ -252,6 +252,8 @@ export interface CaddySnapshot {
   files?: { certificates: string; acmeRoots: string };
   /** The values that routes use, by `secretKey`; without those that have not arrived. */
   secrets?: ReadonlyMap<string, string>;
+  /** The roots of the cluster, if the table has the dashboard. */
+  rootsPem?: string | undefined;
   /** The last known ingress record; undefined if this node has none. */
   table: IngressTable | undefined;
   /** The ingress record exists, but was never readable. */

@@ -88,3 +88,9 @@ export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
       : [],
   );
 }
+
+export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const [host] = all.flatMap((one) => (one.ok && one.kind === 'cluster' && one.entry.record.dashboard_host) || []);
+  const isServed = all.some((one) => one.ok && one.kind === 'ingress' && one.entry.record.dashboard);
+  return host === undefined || isServed ? [] : [problemOf('cluster', explain('dashboard_unserved', { host }))];
+}

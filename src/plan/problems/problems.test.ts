@@ -110,3 +110,14 @@ test('an almost full store, a failed backup and a member of the store without it
     'warning cluster backup_failed',
   ]);
 });
+
+test('a host name of the dashboard that no node serves is a problem', () => {
+  const cluster = running();
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), dashboard_host: 'cloud.shop.com' });
+  assert.match(lines(cluster).join(), /cluster dashboard_unserved$/);
+  const node = cluster.node('node-1') ?? assert.fail();
+  cluster.put('node', { ...node, roles: ['ingress'] });
+  cluster.put('controller', { controller_id: 'c', api: [`https://${node.ip}:7443`], ca_ids: [], version: '1' }, 'c');
+  rounds(cluster);
+  assert.doesNotMatch(lines(cluster).join(), /dashboard_unserved/);
+});

@@ -5,7 +5,7 @@ import { editCommand } from '#model/reasons/commands.ts';
 import { describeProblem } from '#model/validation/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, idsOf, kindOf } from '#plan/why/entries.ts';
-import { certificateProblems, channelProblems, controllerProblems, hostProblems, storeProblems } from './cluster.ts';
+import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';
 import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
 import { callProblems, instanceProblems, jobProblems, nodeProblems, statusProblems } from './workloads.ts';
 
@@ -21,6 +21,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   callProblems,
   hostProblems,
   channelProblems,
+  dashboardProblems,
 ];
 
 export function findProblems(facts: ProblemFacts): ClusterProblem[] {

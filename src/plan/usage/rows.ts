@@ -50,7 +50,8 @@ function compare(a: Load, b: Load, name: keyof Load): number {
   return (b[name] ?? -1) - (a[name] ?? -1);
 }
 
-function sumOf(all: readonly Load[]): Load {
+/** A value is absent if one of its parts is. */
+export function sumOf(all: readonly Load[]): Load {
   const sums = loadNames.map((name) => [name, all.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0)] as const);
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }

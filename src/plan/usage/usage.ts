@@ -135,7 +135,7 @@ function listIn(value: unknown): Fields[] {
   return Array.isArray(value) ? value.filter((one) => typeof one === 'object' && one !== null) : [];
 }
 
-function amountsIn<Name extends string>(value: unknown, names: readonly Name[]): Partial<Record<Name, number>> {
+export function amountsIn<Name extends string>(value: unknown, names: readonly Name[]): Partial<Record<Name, number>> {
   const fields = (value ?? {}) as Fields;
   const known = names.filter((name) => Number.isFinite(fields[name]) && (fields[name] as number) >= 0);
   return Object.fromEntries(known.map((name) => [name, fields[name]])) as Partial<Record<Name, number>>;

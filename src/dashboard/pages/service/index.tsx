@@ -1,9 +1,9 @@
 // A service: why it is not as it should be, then its tabs.
-import type { ComponentType } from 'react';
+import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Events, ServiceStatus } from '#dashboard/pages/subjects.tsx';
-import { Empty, Loaded, Page, Tabs } from '#dashboard/ui/layout.tsx';
+import { Empty, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Logs } from './logs.tsx';
 import { Revisions } from './revisions.tsx';
@@ -11,11 +11,14 @@ import { type OfService, recordsOf, rollsOut } from './service.ts';
 import { Summary } from './summary.tsx';
 import { Why } from './why.tsx';
 
+const Terminal = lazy(async () => ({ default: (await import('./terminal.tsx')).Terminal }));
+
 const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [
   { path: '', label: 'Summary', content: Summary },
   { path: '/logs', label: 'Logs', content: Logs },
   { path: '/revisions', label: 'Revisions', content: Revisions, isFor: rollsOut },
   { path: '/events', label: 'Events', content: ServiceEvents },
+  { path: '/terminal', label: 'Terminal', content: Terminal, isFor: ({ run }) => run !== undefined },
 ];
 
 export function Service() {
@@ -40,7 +43,9 @@ export function Service() {
           service ? (
             <>
               <Tabs tabs={offered.map(({ label, path }) => ({ label, href: `/services/${name}${path}` }))} />
-              <Content service={service} />
+              <Suspense fallback={<Loading />}>
+                <Content service={service} />
+              </Suspense>
             </>
           ) : (
             <Empty title={`There is no valid service ${name}`}>

@@ -1,24 +1,20 @@
 // The first tab of a service: its rollout, instances and routes.
+import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
+import { InstanceStatus, instanceTones } from '#dashboard/pages/subjects.tsx';
 import { Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Sentence, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Pause } from './actions.tsx';
 import { type OfService, rollsOut } from './service.ts';
 
 type Instance = RecordOf<'instance'>;
 type NameOf = (revision: string | undefined) => string | undefined;
 
-const instanceTones: Record<Instance['state'], Tone> = {
-  ready: 'good',
-  completed: 'good',
-  starting: 'busy',
-  unhealthy: 'bad',
-  draining: 'idle',
-  gone: 'idle',
-};
+const Usage = lazy(async () => ({ default: (await import('./usage.tsx')).Usage }));
+
 const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
 
 export function Summary({ service }: OfService) {
@@ -41,7 +37,7 @@ export function Summary({ service }: OfService) {
                   title: 'Instance',
                   cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
                 },
-                { title: 'State', cell: ({ state }) => <Status tone={instanceTones[state]}>{wordsOf(state)}</Status> },
+                { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
                 { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
                 {
                   title: 'Address',
@@ -57,6 +53,7 @@ export function Summary({ service }: OfService) {
         </Loaded>
       </Section>
       {service.routes && service.routes.length > 0 && <Routes service={service} />}
+      <Suspense>{service.run && <Usage service={service} />}</Suspense>
     </>
   );
 }

@@ -1,0 +1,129 @@
+// The newest records of the audit. The filter is a part of the address.
+import { useState } from 'react';
+import { useSearchParams } from 'wouter';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { RecordOf } from '#dashboard/api/types.ts';
+import { Differences } from '#dashboard/ui/changes.tsx';
+import { Empty, Field, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { count, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Subject } from './subjects.tsx';
+
+type Entry = RecordOf<'audit-record'>;
+
+const examples = { actor: 'anna@laptop', subject: 'service/web', action: 'certificate_issued', since: '24h' };
+const step = 50;
+
+const shortName = (name: string): string => name.replace(/^spiffe:\/\/[^/]+\/[^/]+\//, '');
+
+export function Audit() {
+  const [search, setSearch] = useSearchParams();
+  const [limit, setLimit] = useState(step);
+  const [isVerified, setVerified] = useState(false);
+  const filter = Object.fromEntries([...search].filter(([name, value]) => Object.hasOwn(examples, name) && value !== ''));
+  const records = useOperation('listAudit', { ...filter, limit }, { watch: ['audit-record'], everyMs: 10_000, keepsPrevious: true });
+  const verify = useMay('verifyAudit') && !isVerified && (
+    <button type="button" onClick={() => setVerified(true)}>
+      Verify the signatures
+    </button>
+  );
+  return (
+    <Page title="Audit" summary="What people and programs have changed, and what was refused" actions={verify}>
+      {isVerified && <Verification />}
+      <form
+        key={search.toString()}
+        role="search"
+        className="fields filter"
+        onSubmit={(event) => {
+          event.preventDefault();
+          const given = [...new FormData(event.currentTarget)] as [string, string][];
+          setSearch(given.filter(([, value]) => value !== ''));
+        }}
+      >
+        {Object.entries(examples).map(([name, example]) => (
+          <Field key={name} label={wordsOf(name)}>
+            <input name={name} placeholder={example} defaultValue={filter[name]} autoCapitalize="off" />
+          </Field>
+        ))}
+        <button type="submit">Filter</button>
+      </form>
+      <Loaded query={records}>
+        {(found) =>
+          found.length === 0 ? (
+            <Empty title="No records match">A filter must be a whole name, or its parts between slashes.</Empty>
+          ) : (
+            <ol className="card list" aria-label="Audit records">
+              {found.toReversed().map((one) =>
+                one['invalid'] ? (
+                  <li key={String(one['key'])}>
+                    <Status tone="bad">Invalid record</Status>
+                    <code>{printable(String(one['key']))}</code>
+                  </li>
+                ) : (
+                  <Act key={`${String(one['writer'])} ${String(one['seq'])}`} entry={one as unknown as Entry} />
+                ),
+              )}
+              {found.length >= limit && (
+                <li>
+                  <button type="button" className="quiet" onClick={() => setLimit(limit + 2 * step)}>
+                    Show older records
+                  </button>
+                </li>
+              )}
+            </ol>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function Act({
+  entry: { at, actor, action, subject, result, reason, changes = [], more_changes: more = 0, count: times = 1 },
+}: {
+  entry: Entry;
+}) {
+  return (
+    <li className="event">
+      <div>
+        <div className="row">
+          {wordsOf(action).replace(/\b(api|ca|oidc)\b/i, (word) => word.toUpperCase())}
+          <Subject subject={printable(shortName(subject))} />
+          {result === 'refused' && <Status tone="warn">Refused</Status>}
+        </div>
+        <p className="muted">{printable([shortName(actor), reason, times > 1 && count(times, 'time')].filter(Boolean).join(' · '))}</p>
+        {changes.length > 0 && (
+          <details>
+            <summary>{count(changes.length + more, 'field')}</summary>
+            <Differences differences={changes} />
+            {more > 0 && <small className="muted">The audit does not list the other {more}.</small>}
+          </details>
+        )}
+      </div>
+      <small className="muted">
+        <Time at={at} />
+      </small>
+    </li>
+  );
+}
+
+function Verification() {
+  const verification = useOperation('verifyAudit', {}, { watch: [], everyMs: 600_000 });
+  return (
+    <Loaded query={verification}>
+      {({ intact, chains, records, findings }) => (
+        <Notice tone={intact ? 'good' : 'bad'} title={intact ? 'The audit is intact' : 'The audit is not intact'}>
+          <p>
+            Checked {count(records, 'record')} of {count(chains, 'writer')}.
+          </p>
+          {findings.map(({ name, writer, first, message }) => (
+            <p key={`${writer} ${first} ${message}`}>
+              {printable(name || writer)}
+              {first !== undefined && `, record ${first}`}: {message}
+            </p>
+          ))}
+        </Notice>
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,83 @@
+// Follows a deployment until its services are ready, or one fails.
+import { useQuery } from '@tanstack/react-query';
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { call } from '#dashboard/api/client.ts';
+import type { ProgressOf, ResultOf } from '#dashboard/api/types.ts';
+import { Failure, Loading, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { Sentence, Status, wordsOf } from '#dashboard/ui/text.tsx';
+import { Findings, type StackEvent } from './review.tsx';
+
+export interface Deployment {
+  stack: string;
+  deployed: ResultOf<'deployStack'>;
+  events: readonly StackEvent[];
+}
+
+type Rows = Extract<ProgressOf<'waitDeployed'>, { type: 'progress' }>['rows'];
+
+const timeoutMs = 3_600_000;
+const tones = { waiting: 'busy', done: 'good', failed: 'bad' } as const;
+const outcomes = {
+  done: ['good', 'Ready'],
+  failed: ['bad', 'Failed'],
+  timed_out: ['warn', 'Not ready after an hour'],
+  interrupted: ['busy', 'Deploying'],
+} as const;
+
+export function Progress({ deployment: { stack, deployed, events }, onEdit }: { deployment: Deployment; onEdit: () => void }) {
+  const [rows, setRows] = useState<Rows>();
+  const onProgress = (event: ProgressOf<'waitDeployed'>) => event.type === 'progress' && setRows(event.rows);
+  // A query, so that the wait starts again after a reconnection.
+  const { data: result, error } = useQuery({
+    queryKey: ['waitDeployed', deployed],
+    queryFn: ({ signal }) => call('waitDeployed', { deployed, timeoutMs }, { signal, onProgress }),
+    meta: { watch: [] },
+    gcTime: 0,
+  });
+  const [tone, label] = outcomes[result?.outcome ?? 'interrupted'];
+  const hasPage = (name: string): boolean => deployed.some(({ id, kind }) => kind === 'service' && id === name);
+  const actions = (
+    <>
+      <button type="button" onClick={onEdit}>
+        Edit the files
+      </button>
+      <Link href={`/stacks/${stack}`} className="button primary" autoFocus>
+        Open the stack
+      </Link>
+    </>
+  );
+  return (
+    <Page
+      title={`Deploy ${stack}`}
+      status={
+        <span role="status">
+          <Status tone={tone}>{label}</Status>
+        </span>
+      }
+      summary={!result && 'The change is written. It continues if you leave this page.'}
+      actions={actions}
+    >
+      {error && <Failure error={error} />}
+      {result?.pending?.advice && <Notice tone={tone} title={<Sentence text={result.pending.advice} />} />}
+      {rows ? (
+        <ul className="card list" aria-label="Progress">
+          {rows.map(({ name, state, text }) => (
+            <li key={name} className="event">
+              <p>
+                <Link href={hasPage(name) ? `/services/${name}` : '/jobs'}>
+                  <strong>{name}</strong>
+                </Link>{' '}
+                <span className="muted">{text}</span>
+              </p>
+              <Status tone={tones[state]}>{wordsOf(state)}</Status>
+            </li>
+          ))}
+        </ul>
+      ) : (
+        !error && !result && <Loading />
+      )}
+      <Findings events={events.filter(({ type }) => type !== 'finding')} />
+    </Page>
+  );
+}

@@ -1,0 +1,205 @@
+// The nodes, and one node with its conditions, usage and instances.
+import { Link, useParams } from 'wouter';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Empty, Facts, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Command, ctl, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
+import { Events, InstanceStatus, NodeStatus } from './subjects.tsx';
+
+type NodeRecord = RecordOf<'node'>;
+type Usage = ResultOf<'listUsage'>[number];
+
+const measured = { watch: [], everyMs: 5000 };
+
+export function Nodes() {
+  const { id } = useParams();
+  return id === undefined ? <NodeList /> : <NodePage id={id} />;
+}
+
+function NodeList() {
+  const nodes = useRecords('node');
+  const usage = useOperation('listUsage', { subject: 'nodes' }, measured);
+  const usages = new Map(usage.data?.map((one) => [one.node_id, one]));
+  const share = (label: string, of: keyof Usage['shares']) => (node: NodeRecord) => (
+    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[of]} />
+  );
+  return (
+    <Page
+      title="Nodes"
+      summary={nodes.data && `${nodes.data.filter(({ state }) => state === 'active').length} of ${nodes.data.length} active`}
+    >
+      {usage.error && nodes.isSuccess && <Failure error={usage.error} />}
+      <Loaded query={nodes}>
+        {(found) => (
+          <Table
+            label="nodes"
+            rows={found}
+            keyOf={({ node_id: id }) => id}
+            textOf={({ node_id: id, ip, roles = [], state, intent }) => [id, ip, ...roles, state, intent].join(' ')}
+            empty={
+              <Empty title="No nodes yet">
+                <p>Create a token. It prints the command that joins a machine.</p>
+                <Command text={ctl('node', 'token', 'create')} />
+              </Empty>
+            }
+            columns={[
+              { title: 'Node', cell: ({ node_id: id }) => <Link href={`/nodes/${id}`}>{id}</Link> },
+              { title: 'State', cell: (node) => <NodeStatus node={node} /> },
+              {
+                title: 'Conditions',
+                kind: 'detail',
+                cell: ({ conditions = [] }) =>
+                  conditions.map(({ type }) => wordsOf(type)).join(', ') || <span className="muted">None</span>,
+              },
+              { title: 'Address', kind: 'detail', cell: ({ ip }) => <span className="muted">{ip}</span> },
+              { title: 'CPU', kind: 'detail', cell: share('CPU', 'cpu_millicores') },
+              { title: 'Memory', kind: 'detail', cell: share('Memory', 'memory_bytes') },
+              { title: 'Instances', kind: 'number', cell: ({ node_id: id }) => usages.get(id)?.instances ?? unknown },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function NodePage({ id }: { id: string }) {
+  const records = useRecords('node', id);
+  const [node] = records.data ?? [];
+  return (
+    <Page
+      title={id}
+      parents={[{ label: 'Nodes', href: '/nodes' }]}
+      status={node && <NodeStatus node={node} />}
+      actions={node && <NodeActions node={node} />}
+    >
+      <Loaded query={records}>{() => (node ? <NodeDetails node={node} /> : <Empty title={`There is no valid node ${id}`} />)}</Loaded>
+    </Page>
+  );
+}
+
+const intents = [
+  { label: 'Uncordon', operation: 'uncordonNode', after: 'active', note: 'the node takes new instances again' },
+  { label: 'Cordon', operation: 'cordonNode', after: 'cordoned', note: 'the node takes no new instances, and the running ones stay' },
+  { label: 'Drain', operation: 'drainNode', after: 'draining', note: 'its instances move to other nodes, unless their data is here' },
+] as const;
+
+function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
+  return intents
+    .filter(({ after }) => after !== before)
+    .map(({ label, operation, after, note }) => (
+      <Action
+        key={label}
+        label={label}
+        title={`${label} ${node}`}
+        operation={operation}
+        input={{ node }}
+        changes={[{ subject: `node/${node}`, action: 'update', differences: [{ path: 'intent', before, after }], notes: [note] }]}
+        command={ctl('node', label.toLowerCase(), node)}
+      />
+    ));
+}
+
+function NodeDetails({ node }: { node: NodeRecord }) {
+  const { node_id: id, conditions = [], labels = {} } = node;
+  const usage = useOperation('listUsage', { subject: 'nodes', node: id }, measured);
+  const events = useOperation('listEvents', { subject: `node/${id}` }, { watch: ['event'] });
+  return (
+    <>
+      {conditions.map(({ type, reason, message, since }) => (
+        <Notice
+          key={`${type} ${message}`}
+          tone={type === 'draining' ? (reason === 'done' ? 'good' : 'busy') : 'warn'}
+          title={wordsOf(type)}
+        >
+          <p>
+            <Sentence text={message} />
+          </p>
+          <small className="muted">
+            <Time at={since} />
+          </small>
+        </Notice>
+      ))}
+      <div className="card padded">
+        <Facts
+          facts={{
+            Address: node.ip,
+            'Host name': node.hostname,
+            Roles: node.roles?.join(', '),
+            Drivers: node.drivers?.join(', '),
+            Labels: Object.entries(labels)
+              .map((label) => label.join('='))
+              .join(', '),
+          }}
+        />
+      </div>
+      <Section title="Usage">
+        <Loaded query={usage}>{([own]) => (own ? <Gauges usage={own} /> : <Empty title="Its agent reports no usage now" />)}</Loaded>
+      </Section>
+      <Instances node={id} />
+      <Section title="Events">
+        <Loaded query={events}>{(found) => <Events events={found.slice(-10)} />}</Loaded>
+      </Section>
+    </>
+  );
+}
+
+function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources, disks = [] } }: { usage: Usage }) {
+  const gauges = [
+    { label: 'CPU', of: 'cpu_millicores', used: cpu, all: resources.cpu_millicores } as const,
+    { label: 'Memory', of: 'memory_bytes', used: memory, all: resources.memory_bytes } as const,
+    ...disks.map(
+      ({ path, used_bytes: used, free_bytes: free }) => ({ label: `Disk of ${path}`, of: 'memory_bytes', used, all: used + free }) as const,
+    ),
+  ];
+  return (
+    <div className="gauges">
+      {gauges.map(({ label, of, used, all }) => (
+        <div key={label} className="card padded field">
+          <small className="muted clipped">{label}</small>
+          <p>
+            <strong className="figure">
+              <Amount of={of} value={used} />
+            </strong>{' '}
+            <span className="muted">
+              of <Amount of={of} value={all} />
+            </span>
+          </p>
+          <Meter label={label} share={used !== undefined && all ? used / all : undefined} />
+        </div>
+      ))}
+    </div>
+  );
+}
+
+function Instances({ node }: { node: string }) {
+  const instances = useRecords('instance');
+  const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
+  const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
+  const usages = new Map(usage?.map((one) => [`${one.service}/${one.instance_id}`, one]));
+  const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
+  const amount = (of: keyof Usage['shares']) => (one: RecordOf<'instance'>) => <Amount of={of} value={usages.get(keyOf(one))?.[of]} />;
+  return (
+    <Section title="Instances" note={own.length || undefined}>
+      <Loaded query={instances}>
+        {() => (
+          <Table
+            label="instances"
+            rows={own}
+            keyOf={keyOf}
+            textOf={(one) => `${keyOf(one)} ${one.state}`}
+            columns={[
+              { title: 'Instance', cell: ({ service, instance_id: id }) => <Link href={`/services/${service}`}>{id}</Link> },
+              { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
+              { title: 'CPU', kind: 'number', cell: amount('cpu_millicores') },
+              { title: 'Memory', kind: 'number', cell: amount('memory_bytes') },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Section>
+  );
+}

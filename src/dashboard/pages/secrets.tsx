@@ -1,0 +1,180 @@
+// The secrets, and one secret with its versions.
+// Guarantees: a value is read only after the person has confirmed that, and is shown only until the dialog closes.
+import { useState } from 'react';
+import { Link, useLocation, useParams } from 'wouter';
+import { useOperation } from '#dashboard/api/queries.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Empty, Field, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { Command, ctl, Status, Time } from '#dashboard/ui/text.tsx';
+import { ServiceLinks } from './subjects.tsx';
+
+interface Named {
+  name: string;
+  stack?: string | undefined;
+}
+
+const watch = ['secret', 'service'] as const;
+const titleOf = ({ name, stack }: Named): string => (stack ? `${stack}/${name}` : name);
+const commandOf = (verb: string, { name, stack }: Named, ...more: string[]): string =>
+  ctl('secret', verb, name, ...(stack ? ['--stack', stack] : []), ...more);
+
+export function Secrets() {
+  const { first, second } = useParams();
+  if (first === undefined) return <SecretList />;
+  return <SecretPage key={second} secret={second === undefined ? { name: first } : { stack: first, name: second }} />;
+}
+
+function SecretList() {
+  const secrets = useOperation('listSecrets', {}, { watch });
+  return (
+    <Page title="Secrets" summary="Passwords, keys and certificates of services" actions={<Write />}>
+      <Loaded query={secrets}>
+        {(found) => (
+          <Table
+            label="secrets"
+            rows={found}
+            keyOf={titleOf}
+            textOf={(one) => [titleOf(one), ...one.services].join(' ')}
+            empty={
+              <Empty title="No secrets yet">
+                <Command text={commandOf('create', { name: 'db-password' }, '--generate')} />
+              </Empty>
+            }
+            columns={[
+              { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
+              { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+              { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+              { title: 'Updated', kind: 'number', cell: ({ created_at: at }) => <Time at={at} /> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function SecretPage({ secret }: { secret: Named }) {
+  const [, navigate] = useLocation();
+  const history = useOperation('secretHistory', secret, { watch });
+  const title = titleOf(secret);
+  const users = [...new Set(history.data?.flatMap(({ services }) => services))];
+  const actions = history.isSuccess && (
+    <>
+      <Action
+        label="Delete"
+        look="danger"
+        title={`Delete the secret ${title}`}
+        operation="deleteSecret"
+        input={secret}
+        stack={secret.stack}
+        changes={[{ subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions for good'] }]}
+        command={commandOf('delete', secret)}
+        onDone={() => navigate('/secrets')}
+      />
+      <Write existing={secret} users={users} />
+    </>
+  );
+  return (
+    <Page title={title} parents={[{ label: 'Secrets', href: '/secrets' }]} actions={actions}>
+      <Section title="Versions">
+        <Loaded query={history}>
+          {(found) => (
+            <Table
+              label="versions"
+              rows={found}
+              keyOf={({ version }) => version}
+              columns={[
+                { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
+                {
+                  title: 'State',
+                  cell: (one) => <Status tone={one === found[0] ? 'good' : 'idle'}>{one === found[0] ? 'Current' : 'Previous'}</Status>,
+                },
+                { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+                { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+                { title: 'Created', cell: ({ created_at: at }) => <Time at={at} /> },
+                { title: 'Actions', kind: 'actions', cell: ({ version }) => <Show secret={secret} version={version} /> },
+              ]}
+            />
+          )}
+        </Loaded>
+      </Section>
+    </Page>
+  );
+}
+
+function Show({ secret, version }: { secret: Named; version: string }) {
+  return (
+    <Action
+      label="Show"
+      title={`Show the value of ${titleOf(secret)}`}
+      operation="showSecret"
+      input={{ ...secret, version }}
+      stack={secret.stack}
+      command={commandOf('show', secret, version)}
+      showResult={({ value }) => <Value base64={value} />}
+    >
+      <p>The value appears on your screen, and the audit records that you have read it.</p>
+    </Action>
+  );
+}
+
+function Value({ base64 }: { base64: string }) {
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)));
+  if (!/[^\P{Cc}\t\r\n]|\ufffd/u.test(text)) return <Command text={text} />;
+  return (
+    <>
+      <p>The value is not a text. This is it in base64:</p>
+      <Command text={base64} />
+    </>
+  );
+}
+
+const blank = { name: '', stack: '', value: '' };
+
+/** Creates a secret, or gives the `existing` one a new version. */
+function Write({ existing, users = [] }: { existing?: Named; users?: readonly string[] }) {
+  const [fields, setFields] = useState(blank);
+  const secret = existing ?? { name: fields.name, ...(fields.stack !== '' && { stack: fields.stack }) };
+  const value = btoa(Array.from(new TextEncoder().encode(fields.value), (byte) => String.fromCharCode(byte)).join(''));
+  const bound = (field: keyof typeof blank) => ({
+    value: fields[field],
+    autoComplete: 'off',
+    autoCapitalize: 'off',
+    spellCheck: false,
+    onChange: ({ target }: { target: { value: string } }) => setFields({ ...fields, [field]: target.value }),
+  });
+  const notes = ['it gets the new version, and restarts unless its `on_change` says otherwise'];
+  return (
+    <Action
+      label={existing ? 'Set a new value' : 'Create a secret'}
+      look="primary"
+      title={existing ? `Set ${titleOf(existing)}` : 'Create a secret'}
+      operation="setSecret"
+      input={{ ...secret, value, isNew: !existing }}
+      stack={existing?.stack}
+      changes={[
+        { subject: `secret/${titleOf(secret)}`, action: existing ? 'update' : 'create' },
+        ...users.map((name) => ({ subject: `service/${name}`, action: 'update' as const, notes })),
+      ]}
+      command={commandOf(existing ? 'set' : 'create', { ...secret, name: secret.name || 'NAME' }, '--from-file', 'FILE')}
+      isIncomplete={secret.name === '' || value === ''}
+      onOpen={() => setFields(blank)}
+      onDone={() => setFields(blank)}
+    >
+      {!existing && (
+        <div className="fields">
+          <Field label="Name">
+            <input required {...bound('name')} />
+          </Field>
+          <Field label="Stack">
+            <input placeholder="None" {...bound('stack')} />
+          </Field>
+        </div>
+      )}
+      <Field label="Value">
+        <textarea rows={3} required {...bound('value')} />
+      </Field>
+    </Action>
+  );
+}

@@ -1,0 +1,31 @@
+// The usage of a service over the last hour. Pure.
+// Guarantees: a minute without an instance or a measurement has no value, never zero. No clock of a node counts: only the order of its minutes.
+import type { Resources } from '#model/generated.ts';
+import { sumOf } from './rows.ts';
+import { amountsIn, type NodeLoad, resourceNames } from './usage.ts';
+
+export const historyStepMs = 60_000;
+export const historySteps = 60;
+
+/** The usage of one service on one node: one entry for each step, the last one now. Null: no instance ran there. */
+export type History = (Resources | null)[];
+
+/** What each service uses on a node. */
+export function usageByService({ instances }: NodeLoad): Map<string, Resources> {
+  const groups = Map.groupBy(instances, ({ service }) => service);
+  return new Map([...groups].map(([service, some]) => [service, amountsIn(sumOf(some), resourceNames)]));
+}
+
+/** The answer of an agent, which may have sent anything. */
+export function parseHistory({ history }: Readonly<Record<string, unknown>>): History {
+  const entries: unknown[] = Array.isArray(history) ? history.slice(-historySteps - 1) : [];
+  return entries.map((one) => (one === null ? null : amountsIn(one, resourceNames)));
+}
+
+/** The sum of all nodes for each step of the last hour, and for now. */
+export function sumHistories(histories: readonly History[]): Resources[] {
+  return Array.from({ length: historySteps + 1 }, (_, at) => {
+    const some = histories.flatMap((history) => history.at(at - historySteps - 1) ?? []);
+    return some.length === 0 ? {} : sumOf(some);
+  });
+}

@@ -152,7 +152,7 @@ async function serve(name: string, { app, protocol }: Protocol): Promise<void> {
   const [appPort, port] = [await freePort(), await freePort()];
   await new Promise<void>((resolve) => server.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => void server.close());
-  await mesh.service(name, { protocol, traffic: { timeout_ms: timeoutMs } });
+  await mesh.service(name, { protocol, ports: { [protocol]: 1 }, traffic: { timeout_ms: timeoutMs } });
   await mesh.instance(name, `${name}-0`, port);
   await mesh.placeIdentity(name);
   await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: appPort, mesh: port }] });

@@ -199,11 +199,12 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
 const counting = `
 /busybox httpd -p 8080 -h /www
 n=0
-trap 'echo "$$ $n end"; exit' TERM
-while :; do
+trap 'is_ending=1' TERM
+while [ -z "$is_ending" ]; do
   for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25; do echo "$$ $n"; n=$((n + 1)); done
   /busybox usleep $((n < 5000 ? 20000 : 500000))
-done`;
+done
+echo "$$ $n end"`;
 
 const counter = (version: number): Manifest =>
   serviceOf(

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { buffer, text } from 'node:stream/consumers';
-import { after, test } from 'node:test';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { after, before, test } from 'node:test';
+import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 
-const api = await startTestApi();
+let api: TestApi;
+before(async () => {
+  api = await startTestApi();
+});
 after(() => api.close());
 
 test('each address of a view gets the page, with a policy that allows nothing inline and no other host', async () => {

@@ -274,7 +274,11 @@ export async function logIn({ controllers, dir }: Pick<Cluster, 'controllers' | 
   const store = openEtcd({ endpoints });
   const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: role, role, expires_at: timestamp(notAfter) });
   const listed = keyOf(clusterId ?? '', 'client-certificate', fingerprintSha256);
-  await store.transact([], [{ type: 'put', key: listed, value }]).finally(() => store.close());
+  try {
+    await store.transact([], [{ type: 'put', key: listed, value }]);
+  } finally {
+    await store.close();
+  }
   const url = controllers[0]?.apiUrl ?? '';
   await waitFor('a login that knows all controllers', async () => {
     const { fingerprint } = await presentedRoot(url, patienceMs);

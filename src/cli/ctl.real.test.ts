@@ -135,8 +135,9 @@ describe('init', () => {
     assert.equal(lost.code, 2, lost.err);
     assert.match(lost.err, /^photoncloud-ctl: \/proc\/none: could not use this file/);
     assert.ok(!existsSync(join(dir, 'init/lost')), 'nothing was made');
-    const [caId = ''] = readdirSync(ca);
-    assert.equal(statSync(join(ca, caId, 'issuing.key')).mode & 0o777, 0o600);
+    const files = readdirSync(ca).sort();
+    const [caId = '', masterKey = ''] = files;
+    for (const key of [join(caId, 'issuing.key'), masterKey]) assert.equal(statSync(join(ca, key)).mode & 0o777, 0o600, key);
     assert.ok(!existsSync(join(ca, caId, 'root.key')), 'the key of the root is elsewhere');
     const meta = (await ctl.json(['get', 'cluster'])) as Record<string, unknown>;
     assert.deepEqual([meta['cluster_id'], meta['environment'], typeof meta['uid']], [ctl.cluster, 'prod', 'string']);
@@ -148,7 +149,7 @@ describe('init', () => {
     const sameDir = await other.run(['init', '--environment', 'dev', '--ca-dir', ca]);
     assert.equal(sameDir.code, 4);
     assert.match(sameDir.err, new RegExp(`ca: contains the CA of cluster ${ctl.cluster}`));
-    assert.deepEqual(readdirSync(ca), [caId]);
+    assert.deepEqual(readdirSync(ca).sort(), files);
     assert.equal((await other.run(['get', 'cluster', '-o', 'json'])).code, 1);
     const fromConfig = await ctl.run(['get', 'cluster', '-o', 'json', '--config', config], {
       env: { PHOTONCLOUD_ENDPOINTS: '', PHOTONCLOUD_CLUSTER: '' },
@@ -170,7 +171,7 @@ describe('init', () => {
     );
     for (const [at, { code }] of both.entries()) {
       const ca = dirs[at] ?? '';
-      assert.equal(existsSync(ca) ? readdirSync(ca).length : 0, code === 0 ? 1 : 0);
+      assert.equal(existsSync(ca) ? readdirSync(ca).length : 0, code === 0 ? 2 : 0, 'the CA and the master key');
     }
   });
 

@@ -223,7 +223,11 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
     async (...given) => {
       const context = await openChosenApi(flagsOf(given), host);
       if (!context) return onStore(run, storeOf)(...given);
-      ran(await run(context, ...given).finally(context.close));
+      try {
+        ran(await run(context, ...given));
+      } finally {
+        await context.close();
+      }
     };
   return { action: Object.assign(action, { direct }), storeAction };
 }

@@ -328,7 +328,13 @@ test('no role for a stack writes a grant, a quota, an instance, a certificate or
 test('guards and failed transactions reveal nothing, and a write cannot be aimed at a later revision', async (t) => {
   const race: (() => Promise<unknown>)[] = [];
   const { as, root } = await start(t, (store) =>
-    overriding(store, { get: async (path) => store.get(path).finally(() => (path.endsWith('shop-x') ? race.pop()?.() : undefined)) }),
+    overriding(store, {
+      get: async (path) => {
+        const found = await store.get(path);
+        if (path.endsWith('shop-x')) await race.pop()?.();
+        return found;
+      },
+    }),
   );
   const { audit, store } = as(ofShop('deployer'));
   const denied = { code: 'store_denied' };

@@ -202,7 +202,7 @@ async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'
       openTunnel: (node, asked, signal) => openChannel(request(node, tunnelPath(asked), signal)),
       checkTunnel: async (node, asked, signal) => void (await readItems(request(node, tunnelPath(asked), signal)).next()),
     },
-    instances: () => [...mirror.entries(prefixOf('demo', 'instance', service))].map(({ value }) => JSON.parse(String(value))),
+    instances: () => [...mirror.entries(prefixOf('demo', 'instance', service))].map(({ value }) => JSON.parse(value)),
     destination: { service },
   });
   await tunnels.check(undefined, new AbortController().signal);

@@ -7,8 +7,10 @@ import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { SMTPServer } from 'smtp-server';
 import { leads, startCluster } from '#e2e/harness/cluster.ts';
-import { deleteByHand, eventually, putByHand, readStore } from '#e2e/scenarios/support.ts';
+import { key } from '#e2e/harness/records.ts';
+import { eventually, readStore } from '#e2e/scenarios/support.ts';
 import type { Alert } from '#plan/problems/alerts.ts';
+import { openEtcd } from '#store/etcd/client.ts';
 
 test('the next leader repeats an unconfirmed alert with its id, and reports the end of the problem', async (t) => {
   const alerts: Alert[] = [];
@@ -44,7 +46,10 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
   await ctl('alert add ops --delay 1s', `http://127.0.0.1:${hookPort}/swordfish\n`);
   assert.match(await ctl('alert list'), /^ops +json +127.0.0.1:\d+ +1s/m);
 
-  await putByHand(cluster, 'services/bad', 'not JSON');
+  const store = openEtcd({ endpoints: cluster.endpoints });
+  t.after(() => store.close());
+  const bad = key(cluster, 'services/bad');
+  await store.transact([], [{ type: 'put', key: bad, value: 'not JSON' }]);
   assert.match((await cluster.ctl(['problems'])).stdout, /^warning\n {2}service\/bad: invalid_record/m);
   await eventually(cluster, 'an alert', () => about('firing').length > 0);
   const [first, second] = cluster.controllers;
@@ -54,7 +59,7 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
   await eventually(cluster, 'its repetition', () => about('firing').length > length);
   assert.deepEqual(about('firing')[length], about('firing')[0]);
 
-  await deleteByHand(cluster, 'services/bad');
+  await store.transact([], [{ type: 'delete', key: bad }]);
   await eventually(cluster, 'the end', () => about('resolved').length > 0);
   assert.equal(new Set(about('firing').map(({ id }) => id)).size, 1);
   for (const { program } of cluster.controllers) assert.doesNotMatch(program.log(), /swordfish/);

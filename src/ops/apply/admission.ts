@@ -4,7 +4,6 @@ import { PhotonError } from '#model/errors.ts';
 import type { Quota, Service } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
-import type { ReasonCode } from '#model/reasons.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
@@ -45,7 +44,7 @@ export async function checkQuotas(context: OpContext, planned: readonly Planned[
     const refusal = changeBeyondQuota(quota, before.filter(isMember), after.filter(isMember));
     if (!refusal) continue;
     throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
-      next: nextStep(refusal.reason as ReasonCode, {}, refusal.details),
+      next: nextStep(refusal.reason, {}, refusal.details),
     });
   }
 }

@@ -36,7 +36,11 @@ export async function idsOf(records: Records, flags: GlobalFlags, env: Environme
     if (chosen)
       return await cached(join(cacheDirectory(env), `ids-${digestOf(chosen)}-${records}`), async () => {
         const api = await openApi(flags, AbortSignal.timeout(parseDuration(timeout, 'PHOTONCLOUD_COMPLETION_TIMEOUT')));
-        return api ? (await ask(api, records).finally(api.close)).filter((id) => harmless.test(id)) : [];
+        try {
+          return api ? (await ask(api, records)).filter((id) => harmless.test(id)) : [];
+        } finally {
+          await api?.close();
+        }
       });
     const settings = await resolveSettings(flags, env);
     const clusterId = clusterOf(settings);

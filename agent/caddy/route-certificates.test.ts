@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
+import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { readRouteCertificate } from './route-certificates.ts';
@@ -22,4 +24,12 @@ test('a secret without a key, or with the key of another certificate, is refused
   assert.throws(() => readRouteCertificate(ca.certPem + privateKeyPem, ''), {
     message: 'its first certificate does not belong to its key',
   });
+});
+
+test('the names of a certificate include those that only Caddy reads as a host', () => {
+  const { certPem } = issueServerCertificate(ca, { name: 'wİki.org', dns: ['*.org', 'mail.orgx'], ips: [], publicKey: privateKey, now });
+  // Turns the second name into a URI with an empty fragment.
+  const der = new X509Certificate(certPem).raw.toString('latin1').replace('\x82\tmail.orgx', '\x86\tmail.org#');
+  const forged = new X509Certificate(Buffer.from(der, 'latin1')).toString();
+  assert.deepEqual(readRouteCertificate(privateKeyPem + forged, '').names, ['*.org', 'mail.org', 'wiki.org']);
 });

@@ -28,10 +28,9 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
     issuer.ca && one.checkIssued(issuer) && one.verify(issuer.publicKey);
   const roots = chainIn([rootsPem, ...getCACertificates()].join(''));
   const end = chain.findIndex((one, at) => !isIssuer(one, chain[at + 1] ?? one));
-  // Caddy also serves a certificate for these other kinds of names.
-  const names = [...`${leaf.subjectAltName}\n${leaf.subject}`.matchAll(/(?:DNS:|URI:|email:|CN=)([^,\s]+)/g)].map(([, name = '']) =>
-    name.toLowerCase(),
-  );
+  // Caddy also serves a certificate for these other kinds of names. It drops an empty fragment of a URI, and its lower case of İ is i.
+  const texts = `${leaf.subjectAltName}\n${leaf.subject}`.replaceAll('İ', 'i');
+  const names = [...texts.matchAll(/(?:DNS:|URI:|email:|CN=)([^,\s#]+)/g)].map(([, name = '']) => name.toLowerCase());
   return {
     certificate: chain.join(''),
     key: writePrivateKey(key),

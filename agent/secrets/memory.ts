@@ -6,6 +6,7 @@ import { chmod, type FileHandle, lstat, mkdir, open, rename, rm, statfs, writeFi
 import { dirname } from 'node:path';
 import { sha256Hex } from '#model/digest.ts';
 import { PhotonError } from '#model/errors.ts';
+import { hasRoom } from '#plan/secrets/contents.ts';
 import type { MemoryFile, MemoryFiles } from '#platform/ports.ts';
 import { asFileError, diskFiles } from '#platform/system/files.ts';
 
@@ -61,9 +62,8 @@ async function makeDirectory(path: string, mode: number): Promise<void> {
 }
 
 async function write(path: string, content: Buffer, file: MemoryFile): Promise<void> {
-  const { bavail, blocks, bsize } = await statfs(dirname(path));
-  if (bavail - content.length / bsize < blocks / 10)
-    throw refused(`the file system of ${path} is almost full`, 'Free some of its space, or raise its size');
+  if (!hasRoom(await statfs(dirname(path)), content.length))
+    throw refused(`the file system of ${path} is almost full`, 'Free some of its space or inodes, or raise its size');
   const { temporary } = file;
   if (temporary !== undefined) await rm(temporary, { force: true });
   // An agent that is not root can't open a read-only file of its own.

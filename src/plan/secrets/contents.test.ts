@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { resolveRun } from '#model/defaults.ts';
 import type { Run } from '#model/generated.ts';
 import { encodeVariables } from '#model/secrets.ts';
-import { secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';
+import { hasRoom, secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';
 
 const mountsOf = (run: Run): string[] =>
   unitSecretsOf(resolveRun({ image: 'app:1', ...run }), '/m').mounts.map(({ source, target }) => `${source} ${target}`);
@@ -28,4 +28,10 @@ test('a secret with variables is no file, and sets only those that the record li
   assert.deepEqual(variablesOf([{ use, value: encodeVariables({ A: 'two\nlines', LD_PRELOAD: '/evil.so' }) }]), { A: 'two\nlines' });
   for (const value of [Buffer.from('swordfish'), encodeVariables({ B: 'b' }), encodeVariables({ A: 'a\0b' })])
     assert.throws(() => variablesOf([{ use, value }]), { message: 'the secret a has no variable A' });
+});
+
+test('secrets leave a tenth of the space and of the inodes to the machine', () => {
+  const stats = { bsize: 4096, blocks: 100, bavail: 11, files: 100, ffree: 10 };
+  assert.deepEqual([hasRoom(stats, 4096), hasRoom(stats, 4097), hasRoom({ ...stats, ffree: 9 }, 1)], [true, false, false]);
+  assert.ok(hasRoom({ ...stats, files: 0, ffree: 0 }, 1), 'a tmpfs without a limit');
 });

@@ -73,3 +73,8 @@ function textOf({ name }: SecretUse, value: Buffer): string {
     next: 'Use it as a file, or set it again in base64',
   });
 }
+
+/** Whether a tenth of a file system stays free after a write: of its space, and of its inodes, which the directories of targets use up. */
+export function hasRoom(stats: Record<'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files', number>, bytes: number): boolean {
+  return stats.bavail - bytes / stats.bsize >= stats.blocks / 10 && stats.ffree >= stats.files / 10;
+}

@@ -165,7 +165,7 @@ export async function removeMachine(context: DirectContext & Destinations, name:
     } catch (thrown) {
       say(context, ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
       terminal.err(
-        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key\n`,
+        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen\n`,
       );
     }
     return await report(context, healthy);

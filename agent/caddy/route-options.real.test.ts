@@ -282,6 +282,14 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
       assert.equal((await ask(path)).status, 200, path);
   });
 
+  test('no spelling of a protected path reaches the app through its wildcard, whose other hosts keep that path', async () => {
+    const allow = ['203.0.113.7'];
+    await serve([{ path: '/admin', allow }, { host: '*.example', path: '/internal', allow }, { host: '*.example' }]);
+    const statuses = { '/admin': 403, '/admin;x': 400, '/x/..;/admin': 400, '/internal;x': 400, '/public': 200 };
+    for (const [path, status] of Object.entries(statuses)) assert.equal((await ask(path)).status, status, path);
+    assert.equal((await ask('/admin', { host: 'blog.example' })).status, 200);
+  });
+
   test('no text of a deployer, a client or a service is expanded as a placeholder', async () => {
     const texts = (value: string) => ({
       request_headers: { 'x-text': value },

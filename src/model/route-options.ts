@@ -1,5 +1,6 @@
 // What a route does with its requests: the fields that the controller copies from a service into the ingress tables.
 import type { IngressTable } from './generated.ts';
+import { wildcardOf } from './routes.ts';
 
 const names = [
   'redirect',
@@ -29,4 +30,17 @@ export const noRoute = 'no_route';
 /** The options of a route of a service or of a table, without its other fields. */
 export function routeOptionsOf(route: RouteOptions): RouteOptions {
   return Object.fromEntries(names.flatMap((name) => (route[name] === undefined ? [] : [[name, route[name]]])));
+}
+
+type PlacedRoute = RouteOptions & { host: string; path?: string };
+
+/** Of the routes of one service, the protected ones whose requests would reach this route with another spelling of their path. */
+export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: PlacedRoute, routes: readonly T[]): T[] {
+  const isBelow = (other = '/'): boolean => other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
+  return routes.filter(
+    (other) =>
+      (other.allow ?? other.basic_auth ?? other.forward_auth) !== undefined &&
+      isBelow(other.path) &&
+      [other.host, wildcardOf(other.host)].includes(host),
+  );
 }

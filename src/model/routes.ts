@@ -14,6 +14,9 @@ export function isHttpRoute(route: Route): route is HttpRoute {
   return route.host !== undefined;
 }
 
+/** The wildcard that matches a name: Caddy's `*` is one label. */
+export const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
+
 /** The TCP and UDP routes of a service. `at`: the index in `routes`. */
 export function streamsOf({ name: service, routes = [] }: Pick<Service, 'name' | 'routes'>): { stream: Stream; at: number }[] {
   return routes.flatMap(({ listen, protocol = 'tcp', port = protocol === 'udp' ? listen : undefined }, at) =>

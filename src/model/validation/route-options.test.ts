@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { validateRecord } from './validate.ts';
 
-function isValid(options: object): boolean {
-  const service = { name: 'web', protocol: 'http', ports: { http: 80 }, routes: [{ host: 'x.example', ...options }] };
+function isValid(...options: object[]): boolean {
+  const service = { name: 'web', protocol: 'http', ports: { http: 80 }, routes: options.map((one) => ({ host: 'x.example', ...one })) };
   return validateRecord('service', service, { unknownFields: 'refuse' }).ok;
 }
 
@@ -40,4 +40,20 @@ test('a route is refused if Caddy would refuse or change it, or if it contradict
     { redirect, sticky: true },
   ];
   for (const options of invalid) assert.ok(!isValid(options), JSON.stringify(options).slice(0, 80));
+});
+
+test('a host with broken Punycode is refused, as a current Caddy would refuse all routes for it', () => {
+  for (const host of ['xn--bcher-kva.example', '*.xn--strae-oqa.example', 'xn--mgbh0fb.xn--kgbechtv', 'axn--0.example'])
+    assert.ok(isValid({ host }), host);
+  for (const host of ['xn--0.example', '*.a.xn--0', 'xn--bcher-kv.example', 'xn--99999999999a.example', 'xn---tda.example'])
+    assert.ok(!isValid({ host }), host);
+});
+
+test('protected paths are refused if their guards would keep Caddy busy', () => {
+  const guarded = (count: number, pathOf: (at: number) => string): object[] =>
+    Array.from({ length: count }, (_, at) => ({ path: pathOf(at + 1), allow: ['::1'] }));
+  assert.ok(isValid({}, ...guarded(63, (at) => `/api/v1/admin/${'x'.repeat(at)}y`)));
+  assert.ok(!isValid({}, ...guarded(1, () => '/a'.repeat(257))));
+  assert.ok(!isValid({ host: '*.example' }, ...guarded(1, () => '/a'.repeat(257))));
+  assert.ok(!isValid(...guarded(16, (at) => '/a'.repeat(at))));
 });

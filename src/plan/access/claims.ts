@@ -2,9 +2,8 @@
 import { hostPortsOf, joinedNetworksOf, slotSuffix } from '#model/defaults.ts';
 import type { Service } from '#model/generated.ts';
 import { machinePortsOf } from '#model/publish.ts';
-import { streamName, streamsOf } from '#model/routes.ts';
+import { streamName, streamsOf, wildcardOf } from '#model/routes.ts';
 import { volumePrefixOf } from '#model/slot-volumes.ts';
-import { wildcardOf } from '#plan/cluster/host-owners.ts';
 
 export interface Claim {
   type: 'host name' | 'port' | 'volume' | 'network' | 'name';

@@ -3,6 +3,7 @@
 // and the names that it matches never belong to different stacks.
 import type { Entry } from '#model/entry.ts';
 import type { Service, ServiceStatus } from '#model/generated.ts';
+import { wildcardOf } from '#model/routes.ts';
 
 /** A service with a route for a host name. */
 export interface HostOwner {
@@ -13,9 +14,6 @@ export interface HostOwner {
 
 /** By the names of the services. */
 export type Statuses = ReadonlyMap<string, Entry<ServiceStatus>>;
-
-/** The wildcard that matches a name: Caddy's `*` is one label. */
-export const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
 
 /** Returns a function that names the owner of a host name if that is another stack. */
 export function settleHosts(

@@ -2,7 +2,7 @@
 // Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below the prefix of its route,
 // and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
 import type { CaddyFeature, IngressTable } from '#model/generated.ts';
-import { type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/route-options.ts';
+import { protectedBelow, type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/route-options.ts';
 import { type AccountSource, passwordChecks } from './basic-auth.ts';
 import type { CaddyServer, CaddySnapshot } from './snapshot.ts';
 
@@ -55,12 +55,11 @@ export function proxiedHttps({ proxies }: IngressTable): object[] {
 export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly string[]): (route: TableRoute) => object[] {
   const door = doorOf(table, caddy);
   const checkFor = passwordChecks(table, caddy);
-  const appOf = ({ host, service }: TableRoute): string => `${host} ${service}`;
-  const guarded = Map.groupBy(table.routes.filter(isProtected), appOf);
+  const byService = Map.groupBy(table.routes, ({ service }) => service);
   return (route) => {
     const { allow, auth_addr: authAddr, forward_auth: auth, max_body_bytes: limit, path, redirect } = route;
-    const inner = (guarded.get(appOf(route)) ?? []).filter((other) => other.path.length > path.length).map((other) => other.path);
-    const first = [...pathGuard(path, inner), ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];
+    const guards = pathGuards(route, protectedBelow(route, byService.get(route.service) ?? []));
+    const first = [...guards, ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];
     if ([route.upstream_addr, authAddr].some((address) => address !== undefined && taken.includes(address)))
       return [...first, answer(503, 'the port of this route is in use by another process')];
     if (auth && authAddr === undefined) return [...first, answer(503, 'this route cannot ask its service for authentication')];
@@ -78,22 +77,30 @@ export function routeHandlers(table: IngressTable, caddy: Caddy, taken: readonly
   };
 }
 
-const isProtected = (route: RouteOptions): boolean => (route.allow ?? route.basic_auth ?? route.forward_auth) !== undefined;
-
 const slash = String.raw`(/|\\|%(25)*(2f|5c))`;
 const dot = String.raw`[\x00-\x20]*(\.|%(25)*2e)`;
 /** A segment that some server reads as `..`: also `..;`, with backslashes, or encoded twice. For a path that was decoded once. */
 const parentSegment = `${slash}${dot}${dot}([^a-z0-9]|$)`;
 /** What some server reads as the end of a segment. */
 const separator = `(${slash}(${dot})?|;[^/]*)`;
-const verdict = '{photoncloud.path}';
 const quoted = (path: string): string => path.replace(/[.+]/g, '\\$&');
+
+/** A wildcard also gets the requests that match no route of their own host. */
+function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): object[] {
+  const pathsAt = (name: string): string[] => inner.flatMap((other) => (other.host === name ? [other.path] : []));
+  const others = [...new Set(inner.map((other) => other.host))].filter((name) => name !== host);
+  return [
+    ...pathGuard(path, pathsAt(host), '{photoncloud.path}'),
+    // The first `map` with a destination decides its value.
+    ...others.map((name) => when([{ host: [name] }], ...pathGuard(path, pathsAt(name), '{photoncloud.path_at_host}'))),
+  ];
+}
 
 /**
  * Refuses requests that an app may understand as outside of the prefix, or as below one of the `inner` ones. Caddy matches the decoded and
  * cleaned path, but sends the original one: `/admin/../public` matches `/public`.
  */
-function pathGuard(path: string, inner: readonly string[]): object[] {
+function pathGuard(path: string, inner: readonly string[], verdict: string): object[] {
   if (path === '/' && inner.length === 0) return [];
   const spellings = inner.map((other) => quoted(other.replace(/\/$/, '')).replaceAll('/', `${separator}+`));
   const mappings = [

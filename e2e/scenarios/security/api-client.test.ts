@@ -3,9 +3,13 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { answerPath, mediaTypes, operationPath, portsHeader } from '#api/people-protocol.ts';
+import { Command } from '@commander-js/extra-typings';
+import { answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
+import { addEditCommand } from '#cli/commands/edit.ts';
+import { testContext } from '#cli/testing/context.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
@@ -13,6 +17,7 @@ import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
+import type { OperationName } from '#ops/types.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 
 let api: TestApi;
@@ -163,11 +168,37 @@ test('only the credential of an operation answers its questions, and each answer
   assert.match((await next()).error.detail, /answer to measure is not valid/);
 });
 
-test('photoncloud-ctl gives a controller no path and no image that the command does not name', async () => {
-  const answers = new Answers({ bundle: withData() }, { directories: noDirectories, findImage: () => assert.fail() }, new MemoryAgents());
-  for (const question of [
-    { what: 'read_path', path: '/root/.ssh', stream: 0 },
-    { what: 'read_image', image: 'private', stream: 1 },
-  ] as const)
-    assert.match(JSON.stringify(await answers.answer(question, new AbortController().signal)), /api_denied.*does not name/);
+test('photoncloud-ctl gives a controller no path, image or address that the command does not name', async () => {
+  const files = { [scratch.dir]: { kind: 'directory' }, '/': { kind: 'directory' } } as const;
+  const bundle = bundleOf('services: {a: {build: ., volumes: ["./:/data:ro", "/:/host:ro"]}}', { files });
+  const directories = { ...noDirectories, read: () => Readable.from([Buffer.from('tar')]) };
+  const ports = { directories, findImage: () => assert.fail(), fetchRoute: () => Promise.resolve({ status: 200 }) };
+  const ask = async (name: OperationName, question: Question, input: object = { stack: 'shop', bundle }): Promise<string> =>
+    JSON.stringify(await new Answers({ name, input, ports }, new MemoryAgents()).answer(question, new AbortController().signal));
+  const read = (path: string): Question => ({ what: 'read_path', path, stream: 0 });
+  const fetch: Question = { what: 'fetch_route', request: { address: '127.0.0.1', port: 2375, isSecure: false, host: 'a', path: '/' } };
+  assert.equal(await ask('deployStack', read(scratch.dir)), `{"value":"${btoa('tar')}"}`);
+  assert.equal(await ask('diagnoseCluster', fetch, { topics: ['ingress'] }), '{"value":{"status":200}}');
+  for (const answer of [
+    await ask('deployStack', read('/root/.ssh')),
+    await ask('deployStack', read('/')),
+    await ask('diffStack', read(scratch.dir)),
+    await ask('deployStack', { what: 'read_image', image: 'private', stream: 1 }),
+    await ask('diagnoseCluster', fetch, { topics: [] }),
+  ])
+    assert.match(answer, /api_denied.*does not name/);
+});
+
+test('edit writes no file at a path that a controller chooses', async () => {
+  const context = testContext();
+  const record = { id: '', kind: `${'../'.repeat(20)}${scratch.dir}/planted`, text: 'planted' };
+  const ops = { readForEdit: () => Promise.resolve(record) };
+  const program = new Command();
+  const action =
+    (run: (...given: unknown[]) => unknown) =>
+    (...given: unknown[]) =>
+      run({ ...context, ops }, ...given);
+  addEditCommand(program, action as never, { EDITOR: 'true' });
+  await program.parseAsync(['edit', 'cluster'], { from: 'user' });
+  assert.equal(existsSync(join(scratch.dir, 'planted.yaml')), false);
 });

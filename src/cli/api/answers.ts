@@ -1,26 +1,31 @@
 // Answers what a controller asks about this machine during an operation.
-// Guarantees: reads only the paths and images that the input of the operation names.
+// Guarantees: sends only the relative mounts and the images that the input of the operation names, and no directory in a dry run. Only
+// `doctor ingress` sends a request to an address of the controller's choice.
 import type { WebSocket } from 'ws';
 import { type Answer, largestChunk, type Question } from '#api/people-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { Channels } from '#ops/agents/context.ts';
 import type { CallerPorts } from '#ops/caller.ts';
+import type { OperationName } from '#ops/types.ts';
+
+interface Asked {
+  name: OperationName;
+  input: { bundle?: ComposeBundle; stack?: string; image?: string; topics?: readonly string[] };
+  ports: CallerPorts<WebSocket>;
+}
 
 /** The questions of one request. The caller must call `close`. */
 export class Answers {
-  readonly #ports: CallerPorts<WebSocket>;
+  readonly #asked: Asked;
   readonly #channels: Channels<WebSocket>;
-  readonly #paths: string[];
-  readonly #images: unknown[];
   readonly #streams = new Map<number, AsyncGenerator<Buffer>>();
+  #paths: Promise<string[]> | undefined;
   #channel: WebSocket | undefined;
 
-  constructor({ bundle, image }: { bundle?: ComposeBundle; image?: string }, ports: CallerPorts<WebSocket>, channels: Channels<WebSocket>) {
-    this.#ports = ports;
+  constructor(asked: Asked, channels: Channels<WebSocket>) {
+    this.#asked = asked;
     this.#channels = channels;
-    this.#paths = Object.keys(bundle?.files ?? {});
-    this.#images = [image, ...Object.keys(bundle?.built ?? {})];
   }
 
   /** Never rejects. */
@@ -38,10 +43,31 @@ export class Answers {
     await Promise.allSettled([...this.#streams.values()].map((chunks) => chunks.return(undefined)));
   }
 
+  async #isNamed(question: Question): Promise<boolean> {
+    const { input, name } = this.#asked;
+    switch (question.what) {
+      case 'measure':
+      case 'writers':
+      case 'read_path':
+        this.#paths ??= relativeMounts(input);
+        return (question.what !== 'read_path' || name === 'deployStack') && (await this.#paths).includes(question.path);
+      case 'image_id':
+      case 'image_sizes':
+      case 'read_image':
+        return [input.image ?? [], Object.keys(input.bundle?.built ?? {})].flat().includes(question.image);
+      case 'fetch_route':
+        return input.topics?.includes('ingress') === true;
+      case 'is_missing':
+      case 'attach':
+      case 'converse':
+        return true;
+    }
+  }
+
   async #valueOf(question: Question, signal: AbortSignal): Promise<unknown> {
-    const { converse, directories, fetchRoute, findImage } = this.#ports;
-    if ('path' in question && !this.#paths.includes(question.path)) throw notNamed(question.path);
-    if ('image' in question && !this.#images.includes(question.image)) throw notNamed(question.image);
+    const { converse, directories, fetchRoute, findImage } = this.#asked.ports;
+    if (!(await this.#isNamed(question)))
+      throw new PhotonError('api_denied', `the controller asked for ${JSON.stringify(question)}, which this command does not name`);
     const open = async (image: string) => (await findImage?.(image))?.open();
     switch (question.what) {
       case 'measure':
@@ -75,8 +101,11 @@ export class Answers {
   }
 }
 
-function notNamed(name: string): PhotonError {
-  return new PhotonError('api_denied', `the controller asked for ${JSON.stringify(name)}, which this command does not name`);
+/** The bundle has entries for absolute mounts too, such as `/`. They mean the node's files. */
+async function relativeMounts({ bundle, stack }: Asked['input']): Promise<string[]> {
+  if (!bundle || stack === undefined) return [];
+  const [{ inputOf }, { convertCompose }] = await Promise.all([import('#compose/bundle.ts'), import('#compose/convert.ts')]);
+  return convertCompose({ ...inputOf(bundle), stack }).relative.map(({ path }) => path);
 }
 
 /** Each costs a round trip, so all but the last are full. */

@@ -124,7 +124,7 @@ export class ApiClient {
     const connection = this.#connection;
     const ended = new AbortController();
     const signal = AbortSignal.any([call.signal, ended.signal]);
-    const answers = new Answers(input, ports, this.channels);
+    const answers = new Answers({ name, input, ports }, this.channels);
     const answer = async (id: string, question: Question): Promise<void> => {
       await connection.json(server, { path: answerPath(id), body: await answers.answer(question, signal), signal });
     };

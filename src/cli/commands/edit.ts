@@ -33,7 +33,8 @@ export function addEditCommand(program: Command, action: Action, env: Environmen
 async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
   const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
-  const file = join(dir, `${record.id.replaceAll('/', '-') || record.kind}.yaml`);
+  // A controller chooses both, and the text.
+  const file = join(dir, `${(record.id || record.kind).replaceAll('/', '-')}.yaml`);
   const before = broken ?? renderData('yaml', document);
   await writeFile(file, before, { mode: 0o600 });
   try {

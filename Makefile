@@ -68,6 +68,7 @@ test-all: setup ## Run `make test` and all tests on real parts, as root. Needs m
 	@e2e/setup.sh all
 	@e2e/conda.sh
 	@$(MAKE) --no-print-directory test
+	VIA=api node e2e/run.ts api
 	node e2e/run.ts real
 
 # Without the compile cache, because the coverage of cached code is inexact.

@@ -32,6 +32,9 @@ export const longLeaseS = 300;
 /** With it, agents of root do not confine processes, which need Node.js and the files of this checkout. e2e/machines tests confined ones. */
 export const processUser = '65533:65533';
 
+/** Whether photoncloud-ctl uses the API in all scenarios. */
+export const viaApi = process.env['VIA'] === 'api';
+
 export interface ClusterOptions {
   name: string;
   /** Agents on node-1 …, at 127.0.0.11 …. */
@@ -226,7 +229,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   for (let at = 0; at < options.nodes; at++) agents.push(await agentOf(parts, at, joinArgs));
 
   await Promise.all(agents.map(hasJoined));
-  if (options.viaApi ?? process.env['VIA'] === 'api') await logIn({ dir: scratch.dir, controllers }, 'admin');
+  if (options.viaApi ?? viaApi) await logIn({ dir: scratch.dir, controllers }, 'admin');
 
   return {
     clusterId,

@@ -21,9 +21,17 @@ export const capabilities = {
   'several machines and their faults': 'e2e/hosts/hosts.real.test.ts',
 };
 
+/** `make test-all` runs these once more, with VIA=api. Keep the whole list under three minutes. */
+export const throughApi = [
+  ...['debug', 'logs', 'port-forward', 'workers'].map((name) => `e2e/scenarios/apps/${name}.test.ts`),
+  'e2e/scenarios/clusters/nodes.test.ts',
+  'e2e/scenarios/security/secrets.test.ts',
+];
+
 /** Whether a file, given by its path from the root of the repository, belongs to a tier. */
 export const tiers: Readonly<Record<string, (file: string) => boolean>> = {
   npm: (file) => !needsRealParts(file),
   capabilities: (file) => Object.values(capabilities).includes(file),
+  api: (file) => throughApi.includes(file),
   real: needsRealParts,
 };

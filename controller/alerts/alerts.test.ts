@@ -4,7 +4,7 @@ import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import { covers, keyOf } from '#model/keys.ts';
 import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/alerts.ts';
-import { opContext, putAs, settle } from '#ops/testing/context.ts';
+import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import type { Alert } from '#plan/problems/alerts.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -19,7 +19,7 @@ async function bed(t: TestContext) {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
   const add = (name: string) => addAlertChannel(context, { name, format: 'json', url: 'https://hooks.example/x' });
   await add('ops');
-  const world = { isFull: false, answer: (_channel: string): string | undefined => undefined, term: {}, leaderRevision: 0 };
+  const world = { isFull: false, answer: (_channel: string, _alert: Alert): string | undefined => undefined, term: {}, leaderRevision: 0 };
   const elect = async (): Promise<void> => void Object.assign(world, { term: {}, leaderRevision: await putAs(context, 'leader', 'c') });
   await elect();
   const sent: (Alert & { channel: string })[] = [];
@@ -39,7 +39,7 @@ async function bed(t: TestContext) {
     },
     send: ({ alert, channel }) => {
       sent.push({ ...alert, channel: channel.name });
-      return Promise.resolve(world.answer(channel.name));
+      return Promise.resolve(world.answer(channel.name, alert));
     },
   });
   t.after(() => alerts.close());
@@ -121,11 +121,35 @@ test('a failing channel is retried with growing pauses, and the other channel ge
   assert.deepEqual([of('ops').length, new Set(of('ops').map(({ id }) => id)).size], [6, 1]);
   assert.match(of('other')[1]?.firing[0]?.message ?? '', /it answered 500/);
   world.answer = () => undefined;
-  await settle(context, testAlertChannel(context, { name: 'ops' }));
+  await settle(context, collect(testAlertChannel(context, { name: 'ops' })));
   assert.deepEqual(await pass(200), ['+node/a lost', '-alert-channel/ops alert_failed']);
   await deleteAlertChannel(context, { name: 'ops' });
   await pass(15);
   assert.equal((await context.store.get(keyOf('demo', 'alert-state', 'ops'))).kv, undefined);
+});
+
+test('an alert whose text the receiver always refuses arrives without it, and so do later alerts', async (t) => {
+  const { node, pass, sent, world } = await bed(t);
+  world.answer = (_channel, alert) => (JSON.stringify(alert).includes('lottery') ? 'it answered 550' : undefined);
+  await node('a', { conditions: [{ type: 'odd', reason: 'x', message: 'lottery', since }] });
+  await pass(100);
+  await node('b', { state: 'active' });
+  assert.deepEqual((await pass(400)).slice(-2), ['+node/a odd', '+node/b lost']);
+  assert.equal(sent.at(-2)?.id, sent[0]?.id);
+});
+
+test('a test without a leader says so every ten seconds, until it times out', async () => {
+  const context = opContext();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
+  await addAlertChannel(context, { name: 'ops', format: 'json', url: 'https://hooks.example/x' });
+  const said: string[] = [];
+  const testing = async (): Promise<void> => {
+    for await (const { message } of testAlertChannel(context, { name: 'ops' })) said.push(message);
+  };
+  const ended = assert.rejects(testing(), { code: 'timeout' });
+  for (let step = 0; step < 300; step++) await context.clock.advance(100);
+  await settle(context, ended);
+  assert.deepEqual([said.length, said[1]], [12, 'waiting for a controller: none leads (110 s left)']);
 });
 
 test('a full store gets its alert, although the state cannot be written', async (t) => {

@@ -2,7 +2,7 @@
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { AlertChannel, AlertState } from '#model/generated.ts';
-import { keyOf } from '#model/keys.ts';
+import { keyOf, leaderKey } from '#model/keys.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import { alertSecret } from '#model/secrets.ts';
 import { changeOf, commitAudited, retryOnConflict } from './audit/commit.ts';
@@ -11,6 +11,7 @@ import { changeRecord, validated } from './records/change.ts';
 import { idOf } from './records/kinds.ts';
 import { checkExists, entryOf, listKind, notFound, readOne } from './records/read.ts';
 import { type SecretsContext, withSecrets } from './secrets/context.ts';
+import type { MessageEvent } from './stacks/events.ts';
 
 export interface NewAlertChannel {
   name: string;
@@ -86,14 +87,22 @@ async function stateOf(context: OpContext, name: string): Promise<AlertState | u
 }
 
 const testTimeoutMs = 120_000;
+const progressEveryMs = 10_000;
 
 /** Lets the leading controller send a test, as it sends alerts. Throws `not_found`, `timeout`, and `api_unreachable` if the test fails. */
-export async function testAlertChannel(context: OpContext, input: { name: string }): Promise<{ name: string }> {
-  const { clock, random, signal } = context;
+export async function* testAlertChannel(context: OpContext, input: { name: string }): AsyncGenerator<MessageEvent, { name: string }> {
+  const { clock, clusterId, random, signal, store } = context;
   const [name, id] = [idOf('alert-channel', input.name), random.hex(16)];
   await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
   const where = `alert-channel/${name}`;
-  for (const endMs = clock.monotonic() + testTimeoutMs; clock.monotonic() < endMs; await clock.sleep(500, signal)) {
+  let progressMs = clock.monotonic();
+  for (const endMs = progressMs + testTimeoutMs; clock.monotonic() < endMs; await clock.sleep(500, signal)) {
+    if (clock.monotonic() >= progressMs) {
+      progressMs = clock.monotonic() + progressEveryMs;
+      const { kv } = await store.get(leaderKey(clusterId));
+      const awaited = kv ? 'the leading controller to send the test, and the receiver to answer' : 'a controller: none leads';
+      yield { type: 'note', message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)` };
+    }
     const { failure, test_id: tested } = (await stateOf(context, name)) ?? {};
     if (tested !== id) continue;
     if (!failure) return { name };

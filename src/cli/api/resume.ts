@@ -163,5 +163,6 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   stackVariables: once,
   startStack: once,
   stopStack: once,
+  testAlertChannel: once,
   verifyCertificate: once,
 };

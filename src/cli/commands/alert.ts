@@ -3,8 +3,8 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { type Action, collect, durationFlag, idArgument } from '#cli/command.ts';
 import type { Context } from '#cli/context.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { follow, printResult } from '#cli/output/result.ts';
+import { renderTable, visible } from '#cli/output/table.ts';
 
 export function addAlertCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('alert').description('send problems to a webhook or by e-mail');
@@ -32,8 +32,8 @@ export function addAlertCommands(program: Command, action: Action, stdin: () => 
     group.command(name).description(description).addArgument(idArgument('alert-channel', '<name>'));
   command('test', 'let the leading controller send a test').action(
     action(async (context, name) => {
-      context.terminal.err('waiting for the leading controller\n');
-      return done(context, await context.ops.testAlertChannel({ name }), 'accepted the test');
+      const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
+      return done(context, tested, 'accepted the test');
     }),
   );
   command('delete', 'delete a channel and its URL').action(

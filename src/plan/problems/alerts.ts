@@ -1,6 +1,6 @@
 // Decides when a channel gets an alert, and about which problems.
 // Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at least the channel's
-// delay apart. The size of the state is bounded, and one node takes only a few of its places.
+// delay apart. The size of the state is bounded. One node takes only a few of its places, and services never all.
 import type { AlertChannel, AlertState } from '#model/generated.ts';
 import type { ReasonCode } from '#model/reasons.ts';
 import { timestamp } from '#model/time.ts';
@@ -32,7 +32,7 @@ export interface AlertInput {
 }
 
 /** The first three are limits of the schema. */
-const most = { open: 2000, listed: 20, text: 300, ofNode: 8 };
+const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
 
 const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 /** They can last for days, and must not hide a failure of the service's instances. */
@@ -86,14 +86,17 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   const open = new Map(state.open.map((one) => [one.key, one]));
   const resolved = now - memory.startMs < delayMs ? [] : state.open.filter(({ key }) => !seen.has(key));
   for (const { key } of resolved) open.delete(key);
-  const newFor = (ms: number): Firing[] =>
-    [...incidents.values()]
-      .filter(({ key }) => {
-        const known = open.get(key);
-        const sinceMs = known?.severity === 'critical' ? undefined : seen.get(key)?.[known ? 'criticalMs' : 'firstMs'];
-        return sinceMs !== undefined && now - sinceMs >= ms;
-      })
-      .slice(0, most.open - open.size);
+  const newFor = (ms: number): Firing[] => {
+    let { size } = open;
+    return [...incidents.values()].filter(({ key, subject }) => {
+      const known = open.get(key);
+      const sinceMs = known?.severity === 'critical' ? undefined : seen.get(key)?.[known ? 'criticalMs' : 'firstMs'];
+      if (sinceMs === undefined || now - sinceMs < ms) return false;
+      if (!known && size >= (subject.startsWith('service/') ? most.withServices : most.open)) return false;
+      if (!known) size++;
+      return true;
+    });
+  };
   if (resolved.length + newFor(delayMs).length === 0) return { memory, state };
   // What follows from a problem begins a little later, and belongs in the same alert.
   const firing = newFor(delayMs / 2);
@@ -113,6 +116,16 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
 export function nextAlert({ test_id: id }: AlertChannel, state: AlertState, isRetryDue: boolean, nowMs: number): Alert | undefined {
   if (id === undefined || id === state.test_id) return isRetryDue ? state.pending : undefined;
   return { id, at: timestamp(nowMs), firing: [], firing_count: 0, resolved: [], resolved_count: 0 };
+}
+
+/**
+ * What to try if the attempt after this many failures fails too. A deployer or a node can choose words that a spam filter refuses, and the
+ * pending alert holds back all later ones.
+ */
+export function withoutTexts(alert: Alert, failures: number): Alert | undefined {
+  if (failures < 6 || alert.firing.length === 0) return undefined;
+  const texts = { message: 'the receiver did not accept its text', advice: 'run photoncloud-ctl problems' };
+  return { ...alert, firing: alert.firing.map((one) => ({ ...one, ...texts })) };
 }
 
 /** The state after an attempt. `problem`: why it failed. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/keys.ts';
-import { putAs, settle } from '#ops/testing/context.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
@@ -14,7 +14,7 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await ops.listAlertChannels(context), [{ name: 'ops', format: 'slack', host: 'hooks.example', delay_s: 60, open: 0 }]);
 
   const test = async (result: object): Promise<unknown> => {
-    const testing = ops.testAlertChannel(context, { name: 'ops' });
+    const testing = collect(ops.testAlertChannel(context, { name: 'ops' }));
     await context.clock.advance(100);
     const { test_id: id } = JSON.parse((await context.store.get(keyOf('demo', 'alert-channel', 'ops'))).kv?.value ?? '');
     await putAs(context, keyOf('demo', 'alert-state', 'ops'), { name: 'ops', open: [], test_id: id, ...result });

@@ -24,6 +24,7 @@ export const capabilities = {
 /** `make test-all` runs these once more, with VIA=api. Keep the whole list under three minutes. */
 export const throughApi = [
   ...['debug', 'logs', 'port-forward', 'workers'].map((name) => `e2e/scenarios/apps/${name}.test.ts`),
+  'e2e/scenarios/clusters/alerts.test.ts',
   'e2e/scenarios/clusters/nodes.test.ts',
   'e2e/scenarios/security/secrets.test.ts',
 ];

@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { ClientCertificate } from '#model/generated.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
@@ -20,19 +20,27 @@ export interface RelayOptions {
   clusterId: string;
 }
 
+interface Identity {
+  made: Promise<ClientIdentity>;
+  /** Open requests. An agent ends them if their certificate is no longer listed. */
+  uses: Set<AbortSignal>;
+  idle?: Timer;
+}
+
 const lines = 'application/x-ndjson';
+const idleMs = 600_000;
 
 export class AgentRelay {
   readonly #options: RelayOptions;
   /** This controller's own certificates for people, by role and name. */
-  readonly #identities = new Map<string, Promise<ClientIdentity>>();
+  readonly #identities = new Map<string, Identity>();
 
   constructor(options: RelayOptions) {
     this.#options = options;
   }
 
   async close(): Promise<void> {
-    for (const identity of this.#identities.values()) await identity.then((one) => one.close()).catch(() => undefined);
+    for (const name of this.#identities.keys()) await this.#end(name);
   }
 
   /** `identityFor` decides whether the person may ask an agent for a path. Throws only before the response begins. */
@@ -64,15 +72,31 @@ export class AgentRelay {
     await pipeline(answer, response).catch(() => response.destroy());
   }
 
-  /** The certificate with which this controller asks agents for a person. */
-  identityOf({ role, user }: Pick<ClientCertificate, 'role' | 'user'>): Promise<ClientIdentity> {
+  /** The certificate with which this controller asks agents for a person. It stays listed until some minutes after the last `signal`. */
+  identityOf({ role, user }: Pick<ClientCertificate, 'role' | 'user'>, signal: AbortSignal): Promise<ClientIdentity> {
     const name = `${role} ${user}`;
-    const known = this.#identities.get(name);
-    if (known) return known;
-    const made = registerClient({ ...this.#options, user, role });
-    this.#identities.set(name, made);
-    made.catch(() => this.#identities.delete(name));
-    return made;
+    const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user, role }), uses: new Set() };
+    if (!this.#identities.has(name)) identity.made.catch(() => this.#end(name));
+    this.#identities.set(name, identity);
+    identity.idle?.cancel();
+    const release = (): void => {
+      identity.uses.delete(signal);
+      if (identity.uses.size === 0 && this.#identities.get(name) === identity)
+        identity.idle = this.#options.clock.after(idleMs, () => void this.#end(name));
+    };
+    if (signal.aborted) release();
+    else if (!identity.uses.has(signal)) {
+      identity.uses.add(signal);
+      signal.addEventListener('abort', release);
+    }
+    return identity.made;
+  }
+
+  async #end(name: string): Promise<void> {
+    const identity = this.#identities.get(name);
+    this.#identities.delete(name);
+    identity?.idle?.cancel();
+    await identity?.made.then((one) => one.close()).catch(() => undefined);
   }
 }
 

@@ -40,6 +40,8 @@ const authorities = createAuthorities({ clusterId, now: Date.now() });
 let dir: string;
 let caDirectory: CaDirectory;
 let api: Api;
+const space = { isOn: true, isFull: false, isAlmostFull: false, version: '3.5.0', peerUrls: [] };
+const inspector = { state: () => Promise.resolve(space), people: () => Promise.resolve([]) };
 
 const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
 
@@ -50,7 +52,14 @@ before(async () => {
   caDirectory = await openCaDirectory({ ...ports, caDir: dir });
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
-  api = await createApi({ ...ports, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] });
+  api = await createApi({
+    ...ports,
+    authorities: caDirectory,
+    audit,
+    inspector,
+    listen: '127.0.0.1:0',
+    endpoints: () => ['http://127.0.0.1:1'],
+  });
   for (const kind of ['ca', 'controller'] as const)
     await waitFor(kind, async () => (await store.list(prefixOf(clusterId, kind))).kvs.length > 0);
 });
@@ -209,6 +218,18 @@ test('a node gets only the secrets and the internal certificates that its table 
     audited.map(({ value }) => JSON.parse(value) as object),
     [{ actor: 'spiffe://photoncloud/demo/node/edge', subject: 'host/wiki.internal' }],
   );
+});
+
+test("an almost full store refuses a deployer's secret, but not its deletion or an operator's", async (context) => {
+  space.isAlmostFull = true;
+  context.after(() => (space.isAlmostFull = false));
+  const content = { scope: 'full', name: 'key', value: Buffer.from('x') };
+  await assert.rejects(
+    as('deployer', (secrets) => secrets.put(content)),
+    { code: 'store_full', message: /almost full/ },
+  );
+  await as('operator', (secrets) => secrets.put(content));
+  await as('deployer', (secrets) => secrets.delete(content));
 });
 
 test('a deployer that writes without a pause is refused, and an operator is not', async (context) => {

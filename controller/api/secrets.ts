@@ -16,6 +16,7 @@ import { PhotonError } from '#model/errors.ts';
 import type { Assignment } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
 import { internalCa, secretTitle } from '#model/secrets.ts';
+import type { StoreInspector } from '#ops/context.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
@@ -29,6 +30,7 @@ import type { AuditChain } from '#store/audit/chain.ts';
 import { openLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from './handshake-refusals.ts';
+import { keepReserve } from './people/person-store.ts';
 import { checkLogin } from './registry-logins.ts';
 import { denied } from './sign.ts';
 import type { Authority } from '#pki/ca/issue.ts';
@@ -44,6 +46,7 @@ export interface SecretsApiOptions {
   audit: AuditChain;
   vault: Vault;
   refusals: Refusals;
+  inspector?: StoreInspector;
 }
 
 export class SecretsApi {
@@ -150,6 +153,7 @@ export class SecretsApi {
         return vault.fingerprintsOf(content);
       case 'create':
       case 'set': {
+        await keepReserve(this.#options.inspector, person);
         const plain = await decryptContent(vault, content);
         const login = loginIn(plain);
         const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));

@@ -43,4 +43,11 @@ export interface OpContext {
   signal: AbortSignal;
   /** Set if the program serves others too: long loops await it between their steps. */
   giveWay?: () => Promise<void>;
+  /** Set then too: see `compute`. */
+  compute?: <T>(work: () => T) => Promise<T>;
+}
+
+/** Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it takes too long. */
+export async function compute<T>(context: Pick<OpContext, 'compute'>, work: () => T): Promise<T> {
+  return context.compute ? context.compute(work) : work();
 }

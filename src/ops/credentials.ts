@@ -58,6 +58,11 @@ export async function createApiToken(
       'api_denied',
       `this token needs the role ${role === 'admin' ? role : 'operator'} for the cluster, and you are ${describeRoles(holder.roles)}`,
     );
+  // The new one would outlive the revocation of a stolen one.
+  if (holder.sources.some((source) => source.startsWith('token/')) && !manages(holder, [{ role: 'admin' }]))
+    throw new PhotonError('api_denied', 'only a token with the role admin may create tokens', {
+      next: 'Log in with a certificate or OIDC',
+    });
   const id = context.random.hex(8);
   const fields = { id, user: `api-token/${id}`, roles, sources: [], created_by: holder.user, ...(name !== undefined && { name }) };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, lifetimeMs: ttlMs });

@@ -24,6 +24,7 @@ import {
   parseSecret,
   type SourceRecords,
 } from '#plan/access/credentials.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import type { AuditChain } from './audit/chain.ts';
 import type { Write } from './commit.ts';
@@ -55,9 +56,12 @@ const attempts = 8;
 /** Every call throws the `store_*` errors. */
 export class Credentials {
   readonly #options: CredentialsOptions;
+  /** By person: logins in a loop would push other acts out of the audit. */
+  readonly #created: FailureLimit;
 
   constructor(options: CredentialsOptions) {
     this.#options = options;
+    this.#created = new FailureLimit({ clock: options.clock, burst: 200, refillMs: 10_000, maxAddresses: 4096 });
   }
 
   /**
@@ -67,6 +71,8 @@ export class Credentials {
   async create({ lifetimeMs, ...fields }: NewCredential, spent?: Write): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
+    if (this.#created.fail(fields.user) === 'limited')
+      throw new PhotonError('conflict', `could not create the ${type}: you have logged in too often`, { next: 'Wait a minute' });
     const secret = formatSecret({ type, id }, random.hex(32));
     const end = Math.min(clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs), parseTimestamp(rootEnd ?? '') ?? Infinity);
     const times = { created_at: timestamp(clock.now()), expires_at: timestamp(end) };
@@ -127,6 +133,15 @@ export class Credentials {
       if (!entry || (await this.#commit([deletionOf(entry)], entry.record, 'deleted', actor, entry.record.user)).status === 'done') return;
     }
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
+  }
+
+  /** After a restore, which undoes revocations: deletes the sessions and links. Returns the tokens and passkeys, which only people can replace. */
+  async endRestored(actor: string): Promise<Credential[]> {
+    const kept: Credential[] = [];
+    for (const { record } of await this.list())
+      if (record.type === 'session' || record.type === 'link') await this.delete(record, actor);
+      else if (await this.isValid(record)) kept.push(record);
+    return kept;
   }
 
   /** The cluster's provider; undefined if it has no valid record. */

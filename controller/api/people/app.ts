@@ -10,6 +10,7 @@ import { PhotonError } from '#model/errors.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
+import { Computations } from './computations.ts';
 import type { ContextParts } from './context.ts';
 import { addControllersRoute, type ControllersOptions } from './controllers.ts';
 import { apiErrorOf } from './errors.ts';
@@ -18,10 +19,15 @@ import { addOidcRoutes } from './oidc.ts';
 import { addOperationRoutes } from './operations.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { addRelayRoutes } from './person-agents.ts';
+import { limitOfActs } from './person-store.ts';
 import { addPasskeyRoutes } from './passkeys.ts';
 import { addSecretRoutes } from './secret-routes.ts';
 
-interface AppOptions extends Omit<ContextParts, 'owners'>, CallersOptions, ControllersOptions, Pick<LoginOptions, 'vault'> {
+interface AppOptions
+  extends Omit<ContextParts, 'acts' | 'computations' | 'owners'>,
+    CallersOptions,
+    ControllersOptions,
+    Pick<LoginOptions, 'vault'> {
   /** They have their own callers and errors. */
   machineRoutes: FastifyPluginAsync;
 }
@@ -35,8 +41,9 @@ export interface PeopleApi {
 }
 
 export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
-  const { log, random } = given;
-  const options = { ...given, callers: new Callers(given), owners: new OwnerCache(given) };
+  const { clock, log, random } = given;
+  const limits = { computations: new Computations(clock), acts: limitOfActs(clock) };
+  const options = { ...given, ...limits, callers: new Callers(given), owners: new OwnerCache(given) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const error = apiErrorOf(thrown, request, log);
     if (error.status === 401) reply.header('www-authenticate', 'Bearer');

@@ -16,6 +16,7 @@ import { readKeyRequest, readSecretsRequest } from '#controller/api/request-body
 import type { SecretsApi } from '#controller/api/secrets.ts';
 import type { KeyApi } from '#controller/keys/key-api.ts';
 import type { Caller } from './callers.ts';
+import type { Computations } from './computations.ts';
 import { type AgentAccess, agentsOf } from './person-agents.ts';
 import { storeAccessOf } from './person-store.ts';
 
@@ -24,6 +25,7 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'random'> {
   secrets: SecretsApi;
   keys: KeyApi;
   credentials: Credentials;
+  computations: Computations;
 }
 
 /** One for the process, as its event loop. */
@@ -45,9 +47,10 @@ export function contextFor(parts: ContextParts, { holder, origin, person, signal
     random,
     signal,
     giveWay,
+    compute: (work) => parts.computations.run(person.name, signal, work),
     operator: person.name,
     ...inspectorFor(parts, person),
-    openAgents: () => Promise.resolve(agentsOf(parts, person)),
+    openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
     openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
     logins: { credentials: parts.credentials, holder, urls: () => Promise.resolve([origin]) },

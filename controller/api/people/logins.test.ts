@@ -58,6 +58,17 @@ describe('tokens, links and sessions', () => {
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token.slice(0, -64)}${'0'.repeat(64)}` } }), 401);
   });
 
+  test("an operator's session creates a token up to its role, and that token creates no other", async () => {
+    const create = (role: string, caller: TestRequest) => api.call('createApiToken', { role, ttlMs: 3_600_000 }, caller);
+    const browser = await browserOf(api, { certificate: await api.certificate('operator', 'first') });
+    assert.equal((await create('admin', browser)).status, 403);
+    const { body, status } = await create('operator', browser);
+    assert.equal(status, 200);
+    const pipeline = { headers: { authorization: `Bearer ${(body as { token: string }).token}` } };
+    for (const caller of [pipeline, await browserOf(api, pipeline)]) assert.equal((await create('viewer', caller)).status, 403);
+    assert.equal((await create('viewer', await createToken('admin'))).status, 200);
+  });
+
   test('a link logs in once, also at two controllers at the same time, and is no bearer token', async () => {
     const token = await linkOf(api, { certificate: await api.certificate('viewer', 'anna') });
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token}` } }), 401);

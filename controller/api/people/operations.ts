@@ -1,7 +1,8 @@
 // One route for each operation.
-// Guarantees: an operation runs only for a person with its role. It continues to its end if the client disconnects; only waits and streams
-// end then. Progress is produced no faster than the client reads it.
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+// Guarantees: an operation runs only for a person with its role. It continues to its end if the client disconnects; only waits, streams
+// and queued computations end then. Progress is produced no faster than the client reads it.
+import { Transform } from 'node:stream';
+import type { FastifyInstance, FastifyReply, FastifyRequest, preParsingHookHandler } from 'fastify';
 import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
@@ -35,18 +36,49 @@ const largestBodyBytes = 8 * 1024 * 1024;
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
   const questions = new Questions(app, options);
+  const preParsing = limitBodies(callers);
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
       await callers.admit(request, reply);
       const refusal = refusalOf(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
       if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
-    app.post(operationPath(name), { onRequest: authorize, bodyLimit: largestBodyBytes }, (request, reply) =>
+    app.post(operationPath(name), { onRequest: authorize, preParsing, bodyLimit: largestBodyBytes }, (request, reply) =>
       request.headers.accept?.includes(mediaTypes.lines)
         ? sendLines(name, request, reply, { ...options, questions })
         : sendResult(name, request, reply, options),
     );
   }
+}
+
+/** Bounds the input of all open requests of a person, which stays in memory. */
+function limitBodies(callers: Callers): preParsingHookHandler {
+  const held = new Map<string, number>();
+  const add = (name: string, bytes: number): number => {
+    const sum = (held.get(name) ?? 0) + bytes;
+    if (sum > 0) held.set(name, sum);
+    else held.delete(name);
+    return sum;
+  };
+  return (request, _reply, payload, done) => {
+    const { person, signal } = callers.of(request);
+    let bytes = 0;
+    const counted = new Transform({
+      transform(chunk: Buffer, _encoding, next) {
+        if (signal.aborted) return next();
+        bytes += chunk.length;
+        if (add(person.name, chunk.length) <= 4 * largestBodyBytes) return next(null, chunk);
+        next(Object.assign(new Error('your open requests have too much input; wait until one has ended'), { statusCode: 429 }));
+      },
+    });
+    signal.addEventListener('abort', () => {
+      add(person.name, -bytes);
+      counted.resume();
+    });
+    // After an error or a refusal, fastify no longer listens.
+    counted.on('error', () => undefined);
+    done(null, payload.on('error', (error) => counted.destroy(error)).pipe(counted));
+  };
 }
 
 async function sendResult(name: OperationName, request: FastifyRequest, reply: FastifyReply, options: OperationsOptions): Promise<void> {

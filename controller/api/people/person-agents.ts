@@ -22,14 +22,16 @@ import { keyOf } from '#model/keys.ts';
 import type { Agents } from '#ops/agents/context.ts';
 import type { OpContext } from '#ops/context.ts';
 import { type AgentCall, refusalOf } from '#plan/access/authorize.ts';
-import { highestRoleOf, type Person } from '#plan/access/person.ts';
+import { highestRoleOf } from '#plan/access/person.ts';
 import type { AgentRelay } from '#controller/api/relay.ts';
-import type { Callers } from './callers.ts';
+import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
 
 export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
   relay: AgentRelay;
 }
+
+type Asker = Pick<Caller, 'person' | 'signal'>;
 
 /** Undefined if agents have no such path. `isFiltered`: the caller filters lists. */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
@@ -52,7 +54,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
 }
 
 /** The certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
-async function identityFor(access: AgentAccess, person: Person, path: string, isFiltered = false): Promise<ClientIdentity> {
+async function identityFor(access: AgentAccess, { person, signal }: Asker, path: string, isFiltered = false): Promise<ClientIdentity> {
   const { clusterId, owners, relay, store } = access;
   const call = callOf(path, isFiltered);
   if (!call) throw new PhotonError('not_found', 'agents answer no such request');
@@ -61,7 +63,7 @@ async function identityFor(access: AgentAccess, person: Person, path: string, is
   const refusal = await owners.decide(person, (facts) => refusalOf(person, { type: 'agent', ...call, hasGrant }, facts));
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
   // Agents know no stacks. They check the role once more, and their node's policy.
-  return relay.identityOf({ user: person.name, role: highestRoleOf(person) });
+  return relay.identityOf({ user: person.name, role: highestRoleOf(person) }, signal);
 }
 
 /** Also for websockets: the listener passes their requests on like all others. */
@@ -73,14 +75,15 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
       url: '/v1/nodes/:node/*',
       onRequest: callers.admit,
       handler: async (request, reply) => {
-        await relay.pass(request.raw, reply.raw, (path) => identityFor(access, callers.of(request).person, path));
+        await relay.pass(request.raw, reply.raw, (path) => identityFor(access, callers.of(request), path));
         reply.hijack();
       },
     });
 }
 
-export function agentsOf(access: AgentAccess, person: Person): Agents<WebSocket> {
-  const agents = ClusterAgents.inController(access, (path) => identityFor(access, person, path, true), highestRoleOf(person));
+export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
+  const { person } = asker;
+  const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, true), highestRoleOf(person));
   const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
     access.owners.decide(person, (facts) => all.filter((one) => refusalOf(person, { type: 'agent', ...about(one) }, facts) === undefined));
   return {

@@ -16,7 +16,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import { overriding } from '#store/overriding.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { OwnerCache } from './owner-cache.ts';
-import { storeAccessOf } from './person-store.ts';
+import { limitOfActs, storeAccessOf } from './person-store.ts';
 
 const key = (kind: Kind, ...ids: string[]): string => keyOf('demo', kind, ...ids);
 const ofShop = (role: PersonRole): RoleBinding => ({ role, stack: 'shop' });
@@ -70,6 +70,7 @@ async function start(t: TestContext, wrap = (store: Store): Store => store) {
   const store = wrap(root.store);
   const owners = new OwnerCache({ ...root, store, log: silentLog });
   t.after(() => owners.close());
+  const acts = limitOfActs(root.clock);
   const as = (...roles: RoleBinding[]) => {
     const person = { name: 'eve', roles };
     const directories = {
@@ -79,7 +80,7 @@ async function start(t: TestContext, wrap = (store: Store): Store => store) {
       writers: () => Promise.resolve([]),
     };
     const ports = { directories, openAgents: () => assert.fail() };
-    return { ...root, ...storeAccessOf({ ...root, store, owners }, person), ...ports, person, operator: 'a forged name' };
+    return { ...root, ...storeAccessOf({ ...root, store, owners, acts }, person), ...ports, person, operator: 'a forged name' };
   };
   /** The message of the refusal; undefined if it was written. */
   const write = async (roles: RoleBinding[], path: string, record?: object): Promise<string | undefined> => {
@@ -93,7 +94,7 @@ async function start(t: TestContext, wrap = (store: Store): Store => store) {
     assert.equal((await root.store.get(path)).kv?.modRevision ?? 0, expect);
     return outcome.error.message;
   };
-  return { root, as, write };
+  return { root, as, write, acts };
 }
 
 const sourcesOf = (...records: object[]) => ({
@@ -407,9 +408,22 @@ test('an almost full store refuses what a deployer adds, but no deletion and no 
   t.after(() => owners.close());
   const state = { isOn: true, isFull: false, isAlmostFull: true, version: '3.5.0', peerUrls: [] };
   const inspector = { state: () => Promise.resolve(state), people: () => Promise.resolve([]) };
-  const as = (role: PersonRole) => ({ ...root, ...storeAccessOf({ ...root, owners, inspector }, { name: 'eve', roles: [{ role }] }) });
+  const as = (role: PersonRole) => ({
+    ...root,
+    ...storeAccessOf({ ...root, owners, inspector, acts: limitOfActs(root.clock) }, { name: 'eve', roles: [{ role }] }),
+  });
   await putAs(root, key('service', 'web'), serviceOf('web'));
   await assert.rejects(ops.restartService(as('deployer'), { service: 'web' }), { code: 'store_full', message: /almost full/ });
   assert.equal((await ops.restartService(as('operator'), { service: 'web' })).changed, true);
   assert.partialDeepStrictEqual(await ops.deleteRecords(as('deployer'), { kind: 'service', ids: ['web'] }), [{ action: 'deleted' }]);
+});
+
+test('a deployer that has used up its audit records changes nothing until time has passed, and an operator does', async (t) => {
+  const { acts, as, root } = await start(t);
+  const restart = (role: RoleBinding) => ops.restartService(as(role), { service: 'shop-web' });
+  while (acts.fail('eve') !== 'limited');
+  await assert.rejects(restart(ofShop('admin')), /too many changes/);
+  await restart({ role: 'operator' });
+  await root.clock.advance(2000);
+  await restart(ofShop('deployer'));
 });

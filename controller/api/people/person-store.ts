@@ -7,8 +7,8 @@ import type { OpContext, StackView } from '#ops/context.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { type AccessFacts, redactionOf, refusalOf, scopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
-import type { StoreSpace } from '#plan/doctor/facts.ts';
-import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
+import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { guardOf, holds, operationOf } from '#store/commit.ts';
 import type { OwnerCache } from './owner-cache.ts';
@@ -16,6 +16,23 @@ import type { OwnerCache } from './owner-cache.ts';
 /** The controller's own access, which is unlimited. */
 export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'inspector' | 'store'> {
   owners: OwnerCache;
+  /** From `limitOfActs`. */
+  acts: FailureLimit;
+}
+
+/** By person below operator. All share the controller's chain of 100,000 records, and none may quickly push the others out of it. */
+export function limitOfActs(clock: Clock): FailureLimit {
+  return new FailureLimit({ clock, burst: 20_000, refillMs: 2000, maxAddresses: 4096 });
+}
+
+/** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */
+export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
+  if (hasRole(person, 'operator')) return;
+  const space = await inspector?.state().catch(() => undefined);
+  if (space?.isAlmostFull)
+    throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
+      next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
+    });
 }
 
 export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
@@ -49,7 +66,8 @@ export function storeAccessOf(root: RootAccess, person: Person): Pick<OpContext,
 class PersonStore implements StackView {
   readonly #root: RootAccess;
   readonly #person: Person;
-  #space: Promise<StoreSpace | undefined> | undefined;
+  /** The store is asked once for each request. */
+  #reserve: Promise<void> | undefined;
 
   constructor(root: RootAccess, person: Person) {
     this.#root = root;
@@ -122,6 +140,8 @@ class PersonStore implements StackView {
       if (writes.some(({ value }) => value === '')) throw new PhotonError('invalid_record', 'a record is empty');
       const { current } = await this.#authorize(guards, writes.map(operationOf));
       const isStale = writes.some((write) => current.has(write.key) && !holds(guardOf(write), current.get(write.key)));
+      if (!hasRole(this.#person, 'operator') && acts.some(() => this.#root.acts.fail(this.#person.name) === 'limited'))
+        throw new PhotonError('store_full', 'you have made too many changes in a short time', { next: 'Try again in a few minutes' });
       const own = acts.map((act) => ({ ...act, actor: this.#person.name }));
       const outcome = isStale ? ({ status: 'conflict', current } as const) : await this.#root.audit.commit(group, own);
       return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;
@@ -225,18 +245,8 @@ class PersonStore implements StackView {
       refusal = await owners.decide(person, (facts) => firstRefusal(person, facts));
     }
     if (refusal) throw refusal;
-    if (operations.some(({ type }) => type === 'put')) await this.#keepReserve();
+    if (operations.some(({ type }) => type === 'put')) await (this.#reserve ??= keepReserve(this.#root.inspector, person));
     return { current, revision };
-  }
-
-  /** The store can't keep its reserve from deployers here, because it sees only the controller. Asks it once for each request. */
-  async #keepReserve(): Promise<void> {
-    if (hasRole(this.#person, 'operator')) return;
-    this.#space ??= this.#root.inspector?.state().catch(() => undefined);
-    if ((await this.#space)?.isAlmostFull)
-      throw new PhotonError('store_full', 'the store is almost full: the rest is reserved for controllers and operators', {
-        next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
-      });
   }
 
   #nameOf(key: string): string {

@@ -153,7 +153,7 @@ before(async () => {
     onRequest: (request, response) =>
       gate.admit(request, response, (client) => {
         controller.know(request.socket, client.fingerprint_sha256);
-        return relay.pass(request, response, () => relay.identityOf(client));
+        return relay.pass(request, response, () => relay.identityOf(client, AbortSignal.abort()));
       }),
     onDropped: () => undefined,
     next: '',

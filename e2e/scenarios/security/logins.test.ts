@@ -51,7 +51,7 @@ test("a viewer's link has the viewer's role, and its session ends with the certi
   const sessions = await cluster.ctlJson<CredentialSummary[]>([...flags, 'session', 'list']);
   assert.deepEqual([await status(), sessions.map(({ roles }) => roles)], [200, [[{ role: 'viewer' }]]]);
   assert.match((await cluster.ctl([...flags, 'get', 'credential'])).stderr, /denied|may not/);
-  assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role admin/);
+  assert.match((await cluster.ctl([...flags, 'token', 'create', '--role', 'viewer'])).stderr, /needs the role operator/);
   await credentials('--name', 'vera', '--revoke');
   assert.equal(await status(), 401);
 });

@@ -6,6 +6,8 @@ import { variablesIn } from './interpolate.ts';
 import { type Fields, fieldsOf, isList, type Part, type Source } from './part.ts';
 
 const mostValues = 100_000;
+/** A text counts as one more value for each so many characters. */
+const charactersPerValue = 256;
 const mostNested = 100;
 /** `!!merge <<`, as yq writes it. */
 const mergeTag = 'tag:yaml.org,2002:merge';
@@ -54,6 +56,7 @@ class Reader {
     const variables = isScalar(node) && typeof node.value === 'string' ? variablesIn(node.value) : [];
     const facts = { ...(node?.tag?.startsWith('!') && { tag: node.tag }), ...(variables.length > 0 && { variables }) };
     const part: Part = { ...at, value: this.#valueOf(node, at, depth), ...facts };
+    if (typeof part.value === 'string') this.#size += Math.floor(part.value.length / charactersPerValue);
     const anchor = isAlias(node) ? undefined : node?.anchor;
     if (anchor !== undefined) this.#anchors.set(anchor, { part, size: this.#size - before });
     return part;

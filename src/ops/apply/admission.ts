@@ -20,6 +20,17 @@ function changedOf(planned: readonly Planned[]): Planned[] {
   return planned.filter(({ before, record }) => !sameJson(before, record));
 }
 
+/** The checks compare records with each other, and each two services on a network have two policies. */
+const mostRecords = 5000;
+
+/** Throws `too_large` if a controller should not check so many records for one request. */
+export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {
+  if (!person || records <= mostRecords) return;
+  throw new PhotonError('too_large', `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`, {
+    next: 'Split it into smaller files, stacks or networks, or use direct access to the store',
+  });
+}
+
 /** Throws `store_denied` if a role for stacks does not allow one of the changes. */
 export async function checkClaims({ stackView }: OpContext, planned: readonly Planned[]): Promise<void> {
   await stackView?.checkWrites(changedOf(planned).map(({ key, record }) => ({ key, value: encodeRecord(record) })));

@@ -3,7 +3,7 @@
 // `conflict` if a record has changed since the mod_revision in its document, and `invalid_argument` if the cluster does not exist.
 // A write throws `GrantNeeded` if a document asks for host access that is neither granted nor confirmed.
 import { PhotonError } from '#model/errors.ts';
-import type { OpContext } from '#ops/context.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { parseWholeIds, writableKind } from '#ops/records/kinds.ts';
 import { checkExists } from '#ops/records/read.ts';
@@ -30,7 +30,7 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
  * needs a controller, and also updates the other services that use it.
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
-  const { contents, manifests } = parseDocuments(sources, { clusterId: context.clusterId });
+  const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
   if (contents.length === 0) return writeChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return withSecrets(context, async (secrets) =>
@@ -40,7 +40,7 @@ export async function applyDocuments(context: SecretsContext, { sources, ...cons
 
 /** What `applyDocuments` would change, and the controller's next actions. Writes nothing. */
 export async function diffDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Preview> {
-  const { contents, manifests } = parseDocuments(sources, { clusterId: context.clusterId });
+  const { contents, manifests } = await compute(context, () => parseDocuments(sources, { clusterId: context.clusterId }));
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return previewSecrets(context, await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)), consent);
@@ -62,7 +62,7 @@ export async function putRecord(context: OpContext, { expect, force, id, sources
   if (expect !== undefined && !(Number.isSafeInteger(expect) && expect >= 0))
     throw new PhotonError('invalid_argument', `${JSON.stringify(expect)} is not a mod_revision`);
   const expected = { kind, ...(id !== undefined && { ids: parseWholeIds(kind, id) }) };
-  const manifests = parseManifests(sources, { clusterId: context.clusterId, expected, anyKind: true });
+  const manifests = await compute(context, () => parseManifests(sources, { clusterId: context.clusterId, expected, anyKind: true }));
   const [manifest] = manifests;
   if (!manifest || manifests.length > 1) {
     throw new PhotonError('invalid_argument', `put writes one record; found ${manifests.length}`, {

@@ -7,7 +7,7 @@ import { isObject, sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import type { OpContext } from '#ops/context.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
 import { writeWithGrant } from '#ops/grants/write.ts';
 import type { Changed } from '#ops/records/change.ts';
@@ -77,7 +77,8 @@ export async function writeEdit(
   const { base, source } = input;
   const { kind, ids } = parseTarget(input);
   if (base !== undefined && !isObject(base)) throw new PhotonError('invalid_argument', 'the base of the edit is not a record');
-  const [manifest] = parseManifests([source], { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true });
+  const options = { clusterId: context.clusterId, expected: { kind, ids }, anyKind: true };
+  const [manifest] = await compute(context, () => parseManifests([source], options));
   if (!manifest) throw new PhotonError('invalid_record', 'contains no document', { where: source.file });
   const service = kind === 'service' ? (manifest.record as Service) : undefined;
   const edited = service ? pinVersions(service, await readVersions(context, [service])) : manifest.record;

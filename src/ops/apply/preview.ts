@@ -13,7 +13,7 @@ import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import { planCluster } from '#plan/cluster/cluster.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/cluster/state/snapshot.ts';
-import type { OpContext } from '#ops/context.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import { type GrantChange, planGrants } from '#ops/grants/plan.ts';
 import type { AccessRequest, Consent } from '#ops/grants/requests.ts';
 import { differences } from '#ops/records/differences.ts';
@@ -50,7 +50,7 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
   const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
-  const without = passes(context, new Draft(context.clusterId, kvs), revision);
+  const without = await passes(context, new Draft(context.clusterId, kvs), revision);
   const draft = new Draft(context.clusterId, kvs);
   for (const { manifest, record, verdict } of changes) {
     if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
@@ -64,7 +64,7 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
     if (write.value === undefined) draft.remove(write.key);
     else draft.put(write.key, write.value, revision + 1);
   }
-  const withChanges = passes(context, draft, revision + 1);
+  const withChanges = await passes(context, draft, revision + 1);
   const dueActions = new Set(without.actions.map(nameOfAction));
   const waiting = new Set(without.blocked.map(nameOfBlocked));
   const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
@@ -126,21 +126,24 @@ class Draft {
 }
 
 /** Plans until there is nothing left to write. Applies the writes of each pass to the draft. */
-function passes({ clock }: OpContext, draft: Draft, revision: number): { actions: ClusterAction[]; blocked: Blocked[] } {
+async function passes(context: OpContext, draft: Draft, revision: number): Promise<{ actions: ClusterAction[]; blocked: Blocked[] }> {
+  const { clock } = context;
   const actions: ClusterAction[] = [];
   let blocked: Blocked[] = [];
   for (let pass = 0; pass < maxPasses; pass++) {
     const at = revision + pass;
-    const plan = planCluster({
-      revision: at,
-      nowMs: clock.now(),
-      monotonicMs: clock.monotonic(),
-      nonce: 'preview',
-      newUid: 'preview0',
-      schedules: cronSchedules,
-      tables: draft.tables,
-      memory: emptyMemory(),
-    });
+    const plan = await compute(context, () =>
+      planCluster({
+        revision: at,
+        nowMs: clock.now(),
+        monotonicMs: clock.monotonic(),
+        nonce: 'preview',
+        newUid: 'preview0',
+        schedules: cronSchedules,
+        tables: draft.tables,
+        memory: emptyMemory(),
+      }),
+    );
     blocked = plan.blocked;
     actions.push(...plan.actions);
     const writes = plan.actions.flatMap((action) => action.writes);

@@ -29,7 +29,7 @@ import { settleStreams, streamClaims } from '#plan/cluster/streams.ts';
 import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/security/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/security/mtls-policy.ts';
 import { anyService } from '#plan/security/policy-order.ts';
-import type { OpContext } from '#ops/context.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind, readOne } from '#ops/records/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/policies/suggestions.ts';
 
@@ -66,9 +66,12 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   const isOfMesh = policies.length + calling.length > 0;
   const all = isOfMesh ? await policiesWith(context, written) : [];
   const known = isOfMesh ? await servicesWith(context, changes) : undefined;
-  for (const change of calling)
+  for (const change of calling) {
+    await context.giveWay?.();
     if (meta) remarkRefused(change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
+  }
   for (const change of policies) {
+    await context.giveWay?.();
     const { access, environment, mode, mtls_required: required, ...pair } = change.record as MTLSPolicy;
     const { source_service: source, target_service: target } = pair;
     if (mode === 'disabled' && required)
@@ -192,7 +195,7 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
   const statuses = new Map<string, Entry<ServiceStatus>>();
   for (const found of await listKind(context, 'service-status'))
     if (found.ok) statuses.set(idsOfFound(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
-  for (const conflict of settleRoutes([...entries.values()], statuses).conflicts) {
+  for (const conflict of (await compute(context, () => settleRoutes([...entries.values()], statuses))).conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
@@ -294,6 +297,7 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
     after.set(service.name, dependenciesOf(service));
   }
   for (const change of dependent) {
+    await context.giveWay?.();
     const service = serviceOf(change);
     const { name, upstreams = [] } = service;
     const way = cycleOf(name, (one) => after.get(one) ?? []);

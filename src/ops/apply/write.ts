@@ -13,6 +13,7 @@ import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from '#ops/grants/plan.ts';
 import { type Consent, GrantNeeded } from '#ops/grants/requests.ts';
+import { checkCount } from './admission.ts';
 import { addWarnings } from './warnings.ts';
 import type { OpContext } from '#ops/context.ts';
 import { testWrite } from '#ops/records/write-access.ts';
@@ -40,6 +41,7 @@ export async function planChanges(
   given: readonly Manifest[],
   { supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[] } = {},
 ): Promise<Change[]> {
+  checkCount(context, given.length);
   const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
   const versionsOf = await readVersions(context, services, supplied);
   const manifests = given.map((manifest) => {

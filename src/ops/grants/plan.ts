@@ -65,6 +65,7 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
   const records = new GrantRecords(context, subjects, options.laterRevisions);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
   for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
+    await context.giveWay?.();
     const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
     if (!found) continue;
     const { change, carrier } = found;

@@ -8,7 +8,8 @@ import type { MTLSPolicy, Service } from '#model/generated.ts';
 import { ownField } from '#model/json.ts';
 import { secretCommand } from '#model/reasons/commands.ts';
 import { scopeOf } from '#model/secrets.ts';
-import type { OpContext } from '#ops/context.ts';
+import { checkCount } from '#ops/apply/admission.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import { documentOf } from '#ops/records/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
 import type { FindingEvent, MessageEvent } from './events.ts';
@@ -27,6 +28,7 @@ export interface ConvertInput {
  * findings if a key is refused.
  */
 export async function* convertRecords(
+  context: Pick<OpContext, 'compute' | 'person'>,
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, NonNullable<ComposeInput['places']>>,
@@ -44,10 +46,11 @@ export async function* convertRecords(
     ...(environment && { environment }),
     ...(stack !== undefined && { stack }),
   };
-  const first = convertCompose(input);
+  const first = await compute(context, () => convertCompose(input));
+  checkCount(context, first.services.length + first.policies.length);
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
   const places = place && !isRefused(first) && { places: yield* place(first) };
-  const result = convertCompose({ ...input, imageVolumes, ...places });
+  const result = await compute(context, () => convertCompose({ ...input, imageVolumes, ...places }));
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
   if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.
@@ -75,7 +78,7 @@ export function checkStackName(name: string): void {
 
 /** Returns documents for `applyDocuments`. Needs no cluster, so the context may be empty. Throws as `convertRecords`. */
 export async function* convertBundle(
-  _context: Partial<OpContext>,
+  context: Partial<OpContext>,
   input: ConvertInput,
 ): AsyncGenerator<FindingEvent | MessageEvent, Record<string, unknown>[]> {
   const { environment } = input;
@@ -83,7 +86,7 @@ export async function* convertBundle(
     throw new PhotonError('invalid_argument', `${JSON.stringify(environment)} is not an environment`, {
       expected: 'dev, stg, prod or test',
     });
-  const { policies, secrets, services } = yield* convertRecords(input, []);
+  const { policies, secrets, services } = yield* convertRecords(context, input, []);
   if (services.some(({ run }) => Object.keys(run?.env ?? {}).length > 0))
     yield {
       type: 'warning',

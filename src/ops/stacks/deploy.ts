@@ -14,7 +14,7 @@ import { type Change, plannedOf, subjectOf } from '#ops/apply/change.ts';
 import type { Manifest } from '#ops/apply/manifest.ts';
 import { type Preview, previewChanges } from '#ops/apply/preview.ts';
 import { planChanges, writeChanges } from '#ops/apply/write.ts';
-import type { OpContext } from '#ops/context.ts';
+import { compute, type OpContext } from '#ops/context.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/grants/plan.ts';
 import type { Consent } from '#ops/grants/requests.ts';
 import { createRun, runRows } from '#ops/jobs/runs.ts';
@@ -56,14 +56,15 @@ async function* planStack(
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
-  const converted = yield* convertRecords({ bundle, stack, environment }, services, async function* (first) {
+  const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
     placed = yield* placePaths(context, first, { stack, present: services, machineId: bundle.machine_id });
     return placed.places;
   });
   const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
   others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
-  const policies = [...converted.policies, ...policiesBetween(converted.services, others, environment)];
+  const between = await compute(context, () => policiesBetween(converted.services, others, environment));
+  const policies = [...converted.policies, ...between];
   const desired = { ...converted, services: protectedServices, policies };
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const changes = await planChanges(context, manifestsOf(context, stack, desired), { supplied });

@@ -145,7 +145,7 @@ export const operationRules = {
   readUpgradeState: { role: 'viewer' },
 
   // Tokens, sessions and passkeys. Each checks whose they are.
-  createApiToken: { role: 'admin', changes: true, isSecret: true },
+  createApiToken: { role: 'operator', changes: true, isSecret: true },
   listApiTokens: { role: 'viewer', forStacks: true },
   revokeApiToken: { role: 'viewer', forStacks: true, changes: true },
   listSessions: { role: 'viewer', forStacks: true },

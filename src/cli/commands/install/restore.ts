@@ -19,6 +19,7 @@ import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
+import { Credentials } from '#store/credentials.ts';
 import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#cli/commands/cluster/backup-file.ts';
 import { asAdministrator, renewOperatorCredentials } from '#cli/commands/store/admin.ts';
 import { importStore } from '#cli/commands/store/export-import.ts';
@@ -94,6 +95,11 @@ async function fillStore(
   await withAdmin(async (admin) => {
     await importStore(admin, file, false);
     await markRestored(admin, head, machine);
+    const logins = await new Credentials(admin).endRestored(admin.operator);
+    if (logins.length > 0)
+      admin.terminal.err(
+        'The tokens and passkeys of the backup are valid, also those that were revoked since. Check: photoncloud-ctl token list, and: photoncloud-ctl passkey list\n',
+      );
   });
   await diskFiles.remove(file);
   // Only now the store says which generation of the CA the nodes trust.

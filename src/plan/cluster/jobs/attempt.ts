@@ -10,7 +10,7 @@ import { absent, remove } from '#plan/cluster/context.ts';
 import { neverHadAgent, type NodeView } from '#plan/cluster/nodes/node-health.ts';
 import { hashText } from '#plan/cluster/placement/node-usage.ts';
 import { deletionOf, endInstance } from '#plan/cluster/services/ending.ts';
-import { hasReason, type InstanceView } from '#plan/cluster/services/instances.ts';
+import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/cluster/services/instances.ts';
 import { fateOf, restoreOrphan } from '#plan/cluster/services/orphans.ts';
 import { passVersions, replaceTakenControl } from '#plan/cluster/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/cluster/state/actions.ts';
@@ -61,8 +61,8 @@ export function advanceAttempt(step: Step, task: Task): void {
 
 function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId }: Task): Attempt {
   const { context, parts, views } = pass;
-  if (id === undefined || nodeId === undefined)
-    return { state: 'ended', end: { reason: reasonFields(reasonOf('deleted_by_hand')), writes: [] } };
+  const deleted = (): Attempt => ({ state: 'ended', end: { reason: reasonFields(reasonOf('deleted_by_hand')), writes: [] } });
+  if (id === undefined || nodeId === undefined) return deleted();
   if ((context.invalid.partsOf.get(run.service) ?? []).some(({ ids }) => ids['instance_id'] === id)) return { state: 'unknown' };
   const node = context.nodes.get(nodeId);
   const view = views.get(id);
@@ -83,6 +83,8 @@ function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId
     return fate === 'restore' ? { state: 'orphaned', orphan } : { state: 'unknown' };
   }
   if (runsNothing(node)) return lost(node, []);
+  // A deployer can write any id into a run, and agents find processes and output by the id alone.
+  if (!view && !isInstanceIdOf(run.service, id)) return deleted();
   return node.health === 'alive' ? { state: 'unassigned', view } : { state: 'unknown' };
 }
 

@@ -286,6 +286,15 @@ test('a task continues if its instance record is deleted by hand; without the as
   assert.deepEqual([untilEnded(cluster).state, runOf(cluster).tasks?.[0]?.attempts], ['succeeded', 2]);
 });
 
+test('a run that names the instance of another service gets no record with its id', () => {
+  const cluster = clusterWith(jobOf());
+  const tasks = [{ index: 0, state: 'running' as const, attempts: 1, instance_id: 'db-0-abcdef', node_id: 'n1' }];
+  ask(cluster, 'run-1', { state: 'running', revision: '0123456789abcdef', tasks });
+  step(cluster);
+  assert.deepEqual([cluster.instances('report'), cluster.assignments('report')], [[], []]);
+  assert.equal(untilEnded(cluster).state, 'failed');
+});
+
 test("a run that can't continue ends with a reason, whatever its record contains, and can be stopped", () => {
   const revision = '0123456789abcdef';
   const task = { index: 0, state: 'running', attempts: 1 } as const;

@@ -188,7 +188,7 @@ describe('a job with host access', () => {
     cluster.asleep.add('a');
     start(cluster, {
       revision: revisionOf(job) ?? '',
-      tasks: [{ index: 0, state: 'running', attempts: 1, instance_id: 't', node_id: 'a' }],
+      tasks: [{ index: 0, state: 'running', attempts: 1, instance_id: 'task-0-abcdef', node_id: 'a' }],
     });
     assert.deepEqual(
       cluster.assignments('task').map((one) => [one.desired, workloadOfAssignment(one, nothingReserved).access]),

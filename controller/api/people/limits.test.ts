@@ -1,0 +1,123 @@
+// What a person with the least role can make a controller spend.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { after, before, describe, test } from 'node:test';
+import { mediaTypes, operationPath } from '#api/people-protocol.ts';
+import { AgentRelay } from '#controller/api/relay.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { PhotonError } from '#model/errors.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import * as ops from '#ops/index.ts';
+import { opContext, putAs } from '#ops/testing/context.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { Credentials } from '#store/credentials.ts';
+import { Computations } from './computations.ts';
+import { startTestApi, type TestApi } from './testing/api.ts';
+
+const ofShop = [{ role: 'viewer' as const, stack: 'shop' }];
+const web = { name: 'shop-web', stack: 'shop', protocol: 'http', ports: { http: 80 }, run: { image: 'web:1' } };
+const source = { file: 'web.json', text: JSON.stringify({ kind: 'Service', ...web }) };
+
+function stackOf(text: string, names = ['a.yaml']) {
+  const files = { '/a.yaml': { kind: 'file', text } };
+  return { stack: 'shop', bundle: { names, directory: '/', env_files: [], profiles: [], variables: {}, files } };
+}
+
+describe('a viewer of a stack', () => {
+  let api: TestApi;
+  before(async () => (api = await startTestApi()));
+  after(() => api.close());
+
+  test('is refused a compose file that takes minutes, and others continue', async () => {
+    const names = Array.from({ length: 1000 }, () => 'a.yaml');
+    const bomb = stackOf(`services: {a: {image: a}}\nx-a: [${'a,'.repeat(50_000)}]`, names);
+    const { body, status } = await api.call('diffStack', bomb, { headers: await api.token(ofShop, 'slow') });
+    assert.deepEqual([status, /in time/.test(JSON.stringify(body))], [413, true]);
+    const headers = await api.token(ofShop, 'other');
+    assert.equal((await api.call('diffDocuments', { sources: [source] }, { headers })).status, 200);
+  });
+
+  test('is refused a small file with thousands of policies, and aliases of a large text', async () => {
+    const headers = await api.token(ofShop, 'many');
+    const services = Array.from({ length: 72 }, (_, at) => `a${at}: {image: a}`);
+    const many = await api.call('diffStack', stackOf(`services: {${services.join(', ')}}`), { headers });
+    assert.match(JSON.stringify(many.body), /5184 records/);
+    const text = `x-a: &a ${'a'.repeat(100_000)}\nx-b: [${'*a,'.repeat(1000)}]\nservices: {a: {image: a}}`;
+    assert.equal((await api.call('convertBundle', stackOf(text), { headers })).status, 400);
+  });
+
+  test('keeps only some large inputs in memory, and gets the room back', async () => {
+    const headers = await api.token(ofShop, 'large');
+    await api.put(keyOf('demo', 'service', web.name), web);
+    const body = `{"kind":"service"}${' '.repeat(8_000_000)}`;
+    const request = { method: 'POST', body, headers: { ...headers, accept: mediaTypes.lines } };
+    const open = [];
+    while (open.length < 4) open.push(await api.send(operationPath('watchRecords'), request));
+    for (const response of open) await once(response, 'data');
+    const statusOf = async () => (await api.call('whoAmI', `{}${' '.repeat(1_560_000)}`, { headers })).status;
+    // The refusal can close the connection while the client still sends.
+    assert.equal(await statusOf().catch(() => 429), 429);
+    for (const response of open) response.on('error', () => undefined).destroy();
+    await waitFor('room for another input', async () => (await statusOf().catch(() => 429)) === 200);
+  });
+});
+
+test('an endless step is ended, and only the next step of its person waits for a pause', async () => {
+  const { clock, signal } = opContext();
+  const computations = new Computations(clock, 600);
+  const endless = computations.run('eve', signal, () => {
+    for (;;);
+  });
+  await assert.rejects(endless, { code: 'too_large' });
+  const done: string[] = [];
+  const [eve, anna] = ['eve', 'anna'].map((name) => computations.run(name, signal, () => done.push(name)));
+  await anna;
+  assert.deepEqual(done, ['anna']);
+  await clock.advance(60_000);
+  await eve;
+});
+
+test('the parsing of documents and each pass of a preview are such steps', async () => {
+  const root = opContext();
+  await putAs(root, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  const allowing = (steps: number) => ({
+    ...root,
+    compute: async <T>(work: () => T) => (steps-- > 0 ? work() : Promise.reject(new PhotonError('too_large', 'takes too long'))),
+  });
+  const input = { sources: [source] };
+  for (const attempt of [
+    () => ops.applyDocuments(allowing(0), input),
+    () => ops.putRecord(allowing(0), { ...input, kind: 'service' }),
+    () => ops.writeEdit(allowing(0), { kind: 'service', id: web.name, source }),
+    () => ops.diffDocuments(allowing(2), input),
+  ])
+    await assert.rejects(attempt, { code: 'too_large' });
+});
+
+test('a person that logs in all the time is refused until time has passed, and others are not', async () => {
+  const context = opContext();
+  const credentials = new Credentials(context);
+  const logIn = (user: string) => credentials.create({ type: 'session', user, roles: ofShop, sources: [] });
+  for (let count = 0; count < 200; count++) await logIn('eve');
+  await assert.rejects(logIn('eve'), /too often/);
+  await logIn('anna');
+  await context.clock.advance(10_000);
+  await logIn('eve');
+});
+
+test("the relay's certificate for a person stays during a request, and ends some minutes after the last one", async (t) => {
+  const context = opContext();
+  const relay = new AgentRelay({ ...context, log: silentLog });
+  t.after(() => relay.close());
+  const listedLater = async (): Promise<number> => {
+    await context.clock.advance(601_000);
+    return (await context.store.list(prefixOf('demo', 'client-certificate'))).kvs.length;
+  };
+  const [person, request] = [{ user: 'anna', role: 'viewer' } as const, new AbortController()];
+  const first = await relay.identityOf(person, AbortSignal.abort());
+  assert.equal(await relay.identityOf(person, request.signal), first);
+  assert.equal(await listedLater(), 1);
+  request.abort();
+  assert.equal(await listedLater(), 0);
+  assert.notEqual(await relay.identityOf(person, request.signal), first);
+});

@@ -102,16 +102,16 @@ test('a worker that ends at its start fails its rollout with the reason, and the
     kind: 'Service',
     ...sender('3'),
     run: { driver: 'process', command: ['/bin/sh', '-c', 'echo no such queue; exit 3'] },
-    update: { deadline_s: 1 },
+    update: { deadline_s: 1, paused: false },
   };
-  await apply(cluster, broken);
-  await eventually(cluster, 'its end', async () =>
-    (await instances(cluster, 'sender')).some(({ reason_code }) => reason_code === 'exited'),
-  );
+  // The short deadline begins after the pause: on a busy machine it could pass before the app has started.
+  await apply(cluster, { ...broken, update: { deadline_s: 3600 } });
+  await eventually(cluster, 'its end', async () => worded(/the app exited with code 3/).test((await cluster.ctl(['why', 'sender'])).stdout));
+  await apply(cluster, { ...broken, update: { paused: true } });
+  await eventually(cluster, 'the pause', async () => (await statusOf(cluster, 'sender'))?.rollout?.state === 'paused');
   const applied = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], JSON.stringify(broken));
   assert.equal(applied.code, 1, `${applied.stdout}${applied.stderr}`);
   assert.match(applied.stderr, /no such queue/);
   const status = await statusOf(cluster, 'sender');
   assert.deepEqual([status?.rollout?.state, status?.ready, status?.updated], ['failed', 2, 0]);
-  assert.match((await cluster.ctl(['why', 'sender'])).stdout, worded(/the app exited with code 3/));
 });

@@ -97,15 +97,15 @@ async function showSecret({ cluster }: Stage): Promise<void> {
   const secrets = [{ name: 'token', on_change: 'signal' }];
   const service = { kind: 'Service', name: 'keeper', protocol: 'http', ports: { http: 80 }, run: { ...secretApp, secrets } };
   const waitForToken = async (): Promise<SecretDigests> => {
-    const token = await must(cluster, ['secret', 'show', 'token']);
+    const token = (await cluster.ctl(['secret', 'show', 'token'])).stdout;
     const [instance] = await instances(cluster, 'keeper');
     return waitFor('the app to read its secret', async () => {
       const seen = await digestsAt(host, instance?.port);
       return seen.file === sha256Hex(token) && seen;
     });
   };
-  await must(cluster, ['secret', 'create', 'token', '--generate']);
-  await must(cluster, ['apply', '-f', '-', '--wait'], JSON.stringify(service));
+  say(await must(cluster, ['secret', 'create', 'token', '--generate']));
+  say(await must(cluster, ['apply', '-f', '-', '--wait'], JSON.stringify(service)));
   const { pid } = await waitForToken();
   check(true, 'the app has read the value from a file in memory');
   say(await must(cluster, ['secret', 'set', 'token', '--generate', '--wait']));
@@ -132,6 +132,7 @@ async function show(dir: string, stage: Stage): Promise<void> {
     say(`   export PATH="$PWD/node_modules/.bin:$PATH" PHOTONCLOUD_CONFIG=${dir}/config.toml`);
     say(`   dist/photoncloud-ctl status`);
     say(`   The dashboard: ${(await cluster.ctlJson<{ url: string }>(['dashboard'])).url}`);
+    say('   The browser warns about its certificate. The link logs in once; `photoncloud-ctl dashboard` prints another.');
     await untilInterrupted();
     return;
   }

@@ -114,7 +114,7 @@ export async function allowCalls({ cluster, call, addressOf }: Stage): Promise<v
   say(`   ${refusal}`);
   check(true, 'apigateway is refused by creditservice');
   say(await must(cluster, ['policy', 'explain', 'apigateway', 'creditservice']));
-  await must(cluster, ['apply', '-f', '-'], readFileSync(join(examples, 'policies.yaml'), 'utf8'));
+  say(await must(cluster, ['apply', '-f', '-'], readFileSync(join(examples, 'policies.yaml'), 'utf8')));
 }
 
 export async function scaleAndUpdate({ cluster, driver, call }: Stage): Promise<void> {

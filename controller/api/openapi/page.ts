@@ -18,7 +18,8 @@ export const pagePolicy = [
   `style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'`,
 ].join('; ');
 
-const example = `curl --cacert ca.pem https://CONTROLLER:PORT/v1/operations/list-records \\
+const example = `photoncloud-ctl cert root > ca.pem
+curl --cacert ca.pem https://CONTROLLER:PORT/v1/operations/list-records \\
   --header "Authorization: Bearer $TOKEN" --json '{"kind": "service"}'`;
 
 const escape = (text: string): string => text.replaceAll(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`);

@@ -41,9 +41,17 @@ async function ctl(args: string[], input?: string): Promise<string> {
 }
 
 test('commands that read print the same as with direct access, also their errors', async () => {
-  for (const line of ['get service web -o json', 'rollout history web -o json', 'get service webb', 'get nonsense', 'stack list'])
+  for (const line of [
+    'get service web -o json',
+    'rollout history web -o json',
+    'get service webb',
+    'get nonsense',
+    'stack list',
+    'cert root',
+  ])
     assert.deepEqual(await cluster.ctl(line.split(' ')), await cluster.ctl([...line.split(' '), '--context', 'direct']));
   for (const line of ['status', 'why web', 'events', 'describe service web', 'top', 'cert list', 'volume list']) await ctl(line.split(' '));
+  assert.match(await ctl(['cert', 'root']), /^-----BEGIN CERTIFICATE-----\n/);
   assert.match(await ctl(['audit', 'list', '--actor', 'admin']), /service\/web/);
   const findings = JSON.parse((await cluster.ctl(['doctor', 'store', '-o', 'json'])).stdout) as object[];
   assert.doesNotMatch(JSON.stringify(findings), /reads only records/);

@@ -106,7 +106,9 @@ test('a worker that ends at its start fails its rollout with the reason, and the
   };
   // The short deadline begins after the pause: on a busy machine it could pass before the app has started.
   await apply(cluster, { ...broken, update: { deadline_s: 3600 } });
-  await eventually(cluster, 'its end', async () => worded(/the app exited with code 3/).test((await cluster.ctl(['why', 'sender'])).stdout));
+  await eventually(cluster, 'its end', async () =>
+    worded(/the app exited with code 3/).test((await cluster.ctl(['why', 'sender'])).stdout),
+  );
   await apply(cluster, { ...broken, update: { paused: true } });
   await eventually(cluster, 'the pause', async () => (await statusOf(cluster, 'sender'))?.rollout?.state === 'paused');
   const applied = await cluster.ctl(['apply', '-f', '-', '--wait=300s'], JSON.stringify(broken));

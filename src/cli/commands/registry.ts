@@ -1,5 +1,5 @@
 // registry login|list|logout: manages the cluster's logins for private registries.
-import type { Command } from '@commander-js/extra-typings';
+import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/errors.ts';
 import { loginTitle } from '#ops/registries.ts';
 import type { Action } from '#cli/command.ts';
@@ -11,10 +11,12 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
   group
     .command('login <host>')
     .description('check and save a login; read its password from the terminal or stdin')
-    .requiredOption('-u, --user <name>', 'user name at the registry')
+    .requiredOption('-u, --username <name>', 'user name at the registry')
+    // Scripts for `docker login` have it.
+    .addOption(new Option('--password-stdin').hideHelp())
     .option('--stack <stack>', 'only for the services of this stack')
     .action(
-      action(async (context, registry, { stack, user: username }) => {
+      action(async (context, registry, { stack, username }) => {
         const { terminal } = context;
         const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
         const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');

@@ -38,6 +38,6 @@ function cellsOf({ expires_at: expiresAt, host, node_id: node, problems, state, 
     ...[host, node, tls].map((text) => ({ text })),
     { text: state, ...((state === 'expired' || state === 'failed') && { tone: 'bad' }) },
     expiresAt === undefined ? { text: '' } : untilOf(expiresAt, nowMs),
-    { text: state === 'pending' ? '' : (problems[0]?.message ?? '') },
+    { text: state === 'http_only' ? 'caddy.listen of the node has no port 443' : state === 'pending' ? '' : (problems[0]?.message ?? '') },
   ];
 }

@@ -85,7 +85,10 @@ function isInReportsOfNode({ end, key }: { key: string; end: string }, { cluster
 function lackOf(person: Person, needed: PersonRole, stack?: string): string | undefined {
   if (hasRole(person, needed, stack)) return undefined;
   const where = stacksWith(person, 'viewer').length === 0 ? '' : stack === undefined ? ' for the cluster' : ` for the stack ${stack}`;
-  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}`;
+  const stacks = stack === undefined ? stacksWith(person, needed) : [];
+  const elsewhere =
+    stacks.length === 0 ? '' : `; you have it only for ${stacks.length === 1 ? 'the stack' : 'the stacks'} ${stacks.join(', ')}`;
+  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}${elsewhere}`;
 }
 
 /** The stacks in which the person has at least this role. */

@@ -6,7 +6,7 @@ import type { Action } from '#cli/command.ts';
 import type { Environment } from '#cli/options.ts';
 import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';
 import { caOptions, readCaOptions } from './ca-options.ts';
-import { list, renew, revoke, show, verify } from './certificates.ts';
+import { list, renew, revoke, root, show, verify } from './certificates.ts';
 
 function withinMs(text: string): number {
   // A number without a unit would mean seconds, which are useless here.
@@ -40,6 +40,10 @@ export function addCertCommands(program: Command, action: Action, env: Environme
     .description('replace certificates, and revoke the old ones ten minutes later; undoes --no-reissue for services')
     .option('--node <node>', 'only on this node')
     .action(action((context, holder, { node }) => renew(context, { holder, node })));
+  cert
+    .command('root')
+    .description('print the root certificate that clients of the API and the dashboard must trust')
+    .action(action((context) => root(context)));
   cert
     .command('verify <file>')
     .description('check a PEM certificate with its chain as a peer would; exit code 1 if it is refused')

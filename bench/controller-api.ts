@@ -83,7 +83,7 @@ export function spentMs(): number {
 }
 
 /** The longest time in ms for which the event loop was blocked during `run`. */
-async function longestBlock(run: () => Promise<void>): Promise<number> {
+export async function longestBlock(run: () => Promise<void>): Promise<number> {
   let last = spentMs();
   let longest = 0;
   const timer = setInterval(() => {

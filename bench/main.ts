@@ -1,4 +1,5 @@
 // `make bench`: runs all sections, or only those given as arguments. `convergence --trace` also prints a timeline.
+import { api } from './api/api.ts';
 import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
@@ -22,6 +23,7 @@ const isTraced = process.argv.includes('--trace');
 const sections: Record<string, () => Promise<Figure[]>> = {
   identity,
   secrets,
+  api,
   planning,
   parsing,
   chainfire,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import axe from 'axe-core';
 import { chromium, type Page } from 'playwright-core';
 import { startsRealPart } from './real-parts.ts';
-import { patienceMs } from './scratch.ts';
+import { patienceMs, waitFor } from './scratch.ts';
 
 export interface Browser {
   /** A page with its own cookies. With a link of `createLoginLink`, it has logged in and shows the overview. */
@@ -41,11 +41,24 @@ export async function startBrowser(named?: { host: string; address: string }): P
   return { open, faults, close: () => browser.close() };
 }
 
+// axe takes many turns of the page's event loop, and misjudges an element that a live update removes between two.
+const runAxe = `(async () => {
+  let hasChanged = false;
+  const observer = new MutationObserver(() => (hasChanged = true));
+  observer.observe(document.body, { subtree: true, childList: true });
+  const { violations } = await axe.run({ preload: false, resultTypes: ['violations'] });
+  observer.disconnect();
+  return { violations, hasChanged };
+})()`;
+
 /** Fails if axe finds a serious or critical fault in the page as it is now. */
 export async function checkAccessible(page: Page): Promise<void> {
   await page.evaluate(axe.source);
-  const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ preload: false, resultTypes: ['violations'] })`);
-  const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+  const serious = await waitFor('a check of a page that does not change meanwhile', async () => {
+    const { violations, hasChanged } = await page.evaluate<axe.AxeResults & { hasChanged: boolean }>(runAxe);
+    const found = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+    return found.length === 0 || !hasChanged ? found : undefined;
+  });
   assert.deepEqual(
     serious.flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}: ${failureSummary}`)),
     [],

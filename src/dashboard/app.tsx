@@ -1,4 +1,5 @@
 // The frame around every page: the login, the navigation, and the state of the connection.
+import { useMutation } from '@tanstack/react-query';
 import { Component, type ReactNode, Suspense, useEffect, useRef } from 'react';
 import { Link, Route, Switch, useLocation } from 'wouter';
 import { statusOf } from './api/client.ts';
@@ -21,6 +22,7 @@ export function App() {
 function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
   const connection = useLiveUpdates();
   const [location] = useLocation();
+  const logout = useMutation({ mutationFn: logOut, networkMode: 'always' });
   const main = useRef<HTMLElement>(null);
   const subject = location.split('/').slice(0, 3).join('/');
   const shown = useRef(subject);
@@ -49,7 +51,7 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
             <strong>{name}</strong>
             <small className="muted">{roles.join(', ')}</small>
           </div>
-          <button type="button" className="quiet" onClick={() => void logOut()}>
+          <button type="button" className="quiet" onClick={() => logout.mutate()}>
             Log out
           </button>
         </div>
@@ -62,6 +64,7 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
             </Notice>
           </div>
         )}
+        {logout.error && <Notice tone="bad" title={`Could not log out: ${logout.error.message}`} />}
         <Guard key={subject}>
           <Suspense fallback={<Loading />}>
             <Switch>

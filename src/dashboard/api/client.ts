@@ -36,7 +36,10 @@ function posting(body: unknown, accept: string, signal: AbortSignal | null): Req
 
 /** For the routes that are not operations. */
 export async function post<R>(path: string, body: unknown = {}, signal: AbortSignal | null = null): Promise<R> {
-  const text = await (await send(path, posting(body, 'application/json', signal))).text();
+  const response = await send(path, posting(body, 'application/json', signal));
+  const text = await response.text().catch((error: unknown) => {
+    throw signal?.aborted ? error : unanswered();
+  });
   return (text === '' ? null : JSON.parse(text)) as R;
 }
 

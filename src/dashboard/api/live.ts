@@ -7,7 +7,11 @@ import { readLines, send, statusOf } from './client.ts';
 import { queries, type Watched } from './queries.ts';
 
 const gatherMs = 200;
+/** On a cluster that changes all the time, an open page must not keep the controller busy. */
+const restMs = 500;
 const retryMs = 1000;
+/** A browser drops its connections at each change of the network: a first retry needs no warning. */
+const graceMs = 2000;
 /** The controller writes more often than this, also without changes. */
 const silenceMs = 40_000;
 
@@ -16,7 +20,9 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 
 function refresh(): void {
   // An answer that is on its way may be older than the change.
-  const idle = new Set([...outdated].filter(({ state }) => state.fetchStatus === 'idle'));
+  const idle = new Set(
+    [...outdated].filter(({ state }) => state.fetchStatus === 'idle' && Math.abs(Date.now() - state.dataUpdatedAt) >= restMs),
+  );
   for (const query of idle) outdated.delete(query);
   void queries.invalidateQueries({ predicate: (query) => idle.has(query), refetchType: document.hidden ? 'none' : 'active' });
   timer = outdated.size > 0 ? setTimeout(refresh, gatherMs) : undefined;
@@ -60,12 +66,19 @@ export function useLiveUpdates(): Connection {
   const [connection, setConnection] = useState<Connection>('connecting');
   useEffect(() => {
     const stop = new AbortController();
+    let grace: ReturnType<typeof setTimeout> | undefined;
+    const onOpen = (): void => {
+      clearTimeout(grace);
+      grace = undefined;
+      setConnection('live');
+    };
     void (async () => {
       while (!stop.signal.aborted) {
-        await readChanges(stop.signal, () => setConnection('live')).catch((error: unknown) => {
+        await readChanges(stop.signal, onOpen).catch((error: unknown) => {
           if (statusOf(error) === 401) void queries.invalidateQueries({ queryKey: ['whoAmI'] });
         });
-        setConnection('disconnected');
+        setConnection((last) => (last === 'live' ? 'connecting' : last));
+        grace ??= setTimeout(() => setConnection('disconnected'), graceMs);
         await new Promise((resolve) => setTimeout(resolve, retryMs));
       }
     })();

@@ -1,6 +1,6 @@
 // Draws the services of a stack and their calls, from left to right. Loaded on demand, because of dagre's size.
 import { Graph, layout } from '@dagrejs/dagre';
-import { useMemo } from 'react';
+import { useCallback, useMemo, useState } from 'react';
 import { Link } from 'wouter';
 import { type Call, securityOf } from './calls.ts';
 import { type ServiceSummary, stateOf } from './subjects.tsx';
@@ -11,10 +11,12 @@ interface Point {
 }
 
 const box = { width: 160, height: 56 };
-const label = { width: 104, height: 20, labelpos: 'c' } as const;
+const label = { width: 112, height: 20, labelpos: 'c' } as const;
+/** A wider map scrolls, so that its text stays readable. */
+const leastZoom = 0.75;
 
 function arrange(names: readonly string[], pairs: readonly (readonly [string, string])[]) {
-  const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 20, ranksep: 88, marginx: 24, marginy: 24 });
+  const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 20, ranksep: 72, marginx: 24, marginy: 24 });
   for (const name of names) graph.setNode(name, { ...box });
   for (const [source, target] of pairs) graph.setEdge(source, target, { ...label });
   layout(graph);
@@ -55,9 +57,15 @@ export default function CallMap({
   // A change of state moves nothing.
   const { edges, nodes, size } = useMemo(() => arrange(names, pairs), [JSON.stringify([names, pairs])]);
   const places = new Map(nodes.map((node) => [node.name, node]));
+  const [room, setRoom] = useState(size.width);
+  const measure = useCallback((frame: HTMLDivElement) => {
+    const observer = new ResizeObserver(() => setRoom(frame.clientWidth));
+    observer.observe(frame);
+    return () => observer.disconnect();
+  }, []);
   return (
-    <div className="card map" role="group" aria-label="Map of calls" tabIndex={0}>
-      <div style={size}>
+    <div ref={measure} className="card map" role="group" aria-label="Map of calls" tabIndex={0}>
+      <div style={{ ...size, zoom: Math.max(leastZoom, Math.min(1, room / size.width)) }}>
         <svg {...size} aria-hidden="true">
           {calls.map((call, at) => {
             const [edge, from, to] = [edges[at], places.get(call.source), places.get(call.target)];

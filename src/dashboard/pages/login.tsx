@@ -58,9 +58,7 @@ export function Login() {
               Log in with a passkey
             </button>
           )}
-          <p className="muted">
-            {methods?.oidc || methods?.passkey ? 'Or run' : 'Run'} this command. It opens a link that logs you in once.
-          </p>
+          <p className="muted">{methods?.oidc || methods?.passkey ? 'Or get' : 'Get'} a login link in a terminal:</p>
           <Command text="photoncloud-ctl dashboard" />
         </div>
       )}

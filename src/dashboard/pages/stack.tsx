@@ -38,7 +38,7 @@ export function Stack() {
             </Empty>
           ) : (
             <>
-              <Section title="Calls" note="Declared, or seen in the last day">
+              <Section title="Calls" note="Declared by services, or reported by nodes">
                 <Loaded query={calls}>
                   {(known) => (
                     <>

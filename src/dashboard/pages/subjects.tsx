@@ -95,7 +95,7 @@ export function Subject({ subject }: { subject: string }) {
   );
 }
 
-const severities = { critical: 'bad', warning: 'warn', notice: 'idle' } as const;
+export const severities = { critical: 'bad', warning: 'warn', notice: 'idle' } as const;
 const firstProblems = 5;
 
 export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {

@@ -70,7 +70,7 @@ function checkWritten(result: unknown): void {
 }
 
 function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
-  const dryRun = dryRuns[operation as OperationName];
+  const dryRun = dryRuns[operation];
   const preview = useOperation(dryRun as 'diffDocuments', input as never, { enabled: dryRun !== undefined && !isIncomplete, watch: [] });
   const change = useMutation({
     networkMode: 'always',
@@ -78,7 +78,7 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
     async mutationFn(confirmed: readonly string[]) {
       const result = await call(
         operation,
-        confirmed.length > 0 ? ({ ...(input as object), confirmed } as InputOf<N>) : input,
+        confirmed.length > 0 ? ({ ...input, confirmed } as InputOf<N>) : input,
         onProgress && { onProgress },
       );
       checkWritten(result);
@@ -111,7 +111,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N> & { onClose
     onDone?.(result);
   };
   return (
-    <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose}>
+    <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose} onCancel={(event) => change.isPending && event.preventDefault()}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -143,8 +143,8 @@ function Confirmation<N extends OperationName>(props: ActionProps<N> & { onClose
           </div>
         )}
         <footer className="row">
-          <button type="button" onClick={() => dialog.current?.close()}>
-            {change.isSuccess || change.isPending ? 'Close' : 'Cancel'}
+          <button type="button" disabled={change.isPending} onClick={() => dialog.current?.close()}>
+            {change.isSuccess ? 'Close' : 'Cancel'}
           </button>
           {!change.isSuccess && (
             <button type="submit" className={look === 'danger' ? 'primary danger' : 'primary'} disabled={!isReady}>

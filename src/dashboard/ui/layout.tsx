@@ -148,8 +148,14 @@ export function Failure({ error }: { error: Error }) {
   );
 }
 
-/** Without a connection the last answer stays: the frame says that it may be outdated. */
+/** The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the warning. */
 export function Loaded<T>({ query: { data, error }, children }: { query: UseQueryResult<T>; children: (data: T) => ReactNode }) {
-  if (error && (data === undefined || statusOf(error) !== 0)) return <Failure error={error} />;
-  return data === undefined ? <Loading /> : children(data);
+  if (data === undefined) return error ? <Failure error={error} /> : <Loading />;
+  const status = statusOf(error) ?? 0;
+  return (
+    <>
+      {error && statusOf(error) !== 0 && <Failure error={error} />}
+      {(status === 0 || status >= 500) && children(data)}
+    </>
+  );
 }

@@ -74,7 +74,7 @@ export function Sentence({ text }: { text: string }) {
       {parts.map((part, at) =>
         at % 3 === 0
           ? at === 0
-            ? part.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())
+            ? part.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase())
             : part
           : part && <code key={at}>{part}</code>,
       )}

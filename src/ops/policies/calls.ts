@@ -1,6 +1,6 @@
 // Lists the calls of a stack's services, and how the policies treat each.
 import { dependenciesOf } from '#model/defaults.ts';
-import type { MTLSPolicy, SeenCalls, Service } from '#model/generated.ts';
+import type { MTLSPolicy, SeenCalls, Service, ServiceInstance } from '#model/generated.ts';
 import { shortened } from '#model/unit-names.ts';
 import type { OpContext } from '#ops/context.ts';
 import { documentKind } from '#ops/records/kinds.ts';
@@ -38,23 +38,19 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
     return from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack);
   });
   const calls: StackCall[] = [];
-  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) => (a < b ? -1 : 1)))
-    calls.push(summarize((await explainCall(context, pair, policies)) as CallExplanation));
+  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const call = (await explainCall(context, pair, policies)) as CallExplanation;
+    const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
+    const nodes = callers.map((one) => (entryOf(one)?.record as ServiceInstance | undefined)?.node_id);
+    calls.push(summarize(call, nodes.length > 0 && nodes.every((node) => node === call.local_node)));
+  }
   return calls;
 }
 
-function summarize({
-  source,
-  target,
-  environment,
-  access,
-  access_rule: rule,
-  enforced,
-  local_node: node,
-  speaks,
-}: CallExplanation): StackCall {
+function summarize(call: CallExplanation, isLocal: boolean): StackCall {
+  const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
-  if (access === 'allow') return { source, target, security: node === undefined ? speaks : 'local', rule };
+  if (access === 'allow') return { source, target, security: isLocal ? 'local' : speaks, rule };
   // Without a stack, so that the next deployment does not delete it.
   const policy = { policy_id: shortened(`allow-${source}-to-${target}`, 63), environment, source_service: source, target_service: target };
   return { source, target, security: 'refused', rule, allowing: { kind: documentKind('policy'), ...policy, access: 'allow' } };

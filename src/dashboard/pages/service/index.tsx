@@ -37,7 +37,7 @@ export function Service() {
       summary={state && <span className="clipped">{state.image}</span>}
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
-      <Why name={name} isFailing={state !== undefined && state.ready < state.desired} />
+      <Why name={name} />
       <Loaded query={records}>
         {() =>
           service ? (

@@ -1,46 +1,36 @@
 // What blocks a service, what to do about it, and the last output of an instance that failed.
 import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { severities } from '#dashboard/pages/subjects.tsx';
 import { Output, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { recordsOf } from './service.ts';
 
-/** Nothing if nothing blocks it. */
-export function Why({ name, isFailing }: { name: string; isFailing: boolean }) {
-  const watch = recordsOf(name);
-  const { data: why } = useOperation('explainSubject', { subject: `service/${name}` }, { watch: [...watch, 'policy', 'calls', 'grant'] });
-  const isBlocked = why !== undefined && why.blocked.length > 0;
-  const { data: failed } = useOperation('readFailedOutput', { service: name }, { watch, enabled: isBlocked });
-  if (!isBlocked) return null;
+type Obstacle = ResultOf<'explainSubject'>['blocked'][number];
+
+/** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
+export function Why({ name }: { name: string }) {
+  const subject = `service/${name}`;
+  const watch = [...recordsOf(name), 'policy', 'calls', 'grant'] as const;
+  const { data: why } = useOperation('explainSubject', { subject }, { watch });
+  const [first] = why?.blocked ?? [];
+  const { data: problems } = useOperation('listProblems', {}, { watch, enabled: first !== undefined });
+  const problem = first && problems?.find((one) => !one.subject.startsWith('node/') && one.subject.split(/[/ ]/)[1] === name);
+  const { data: failed } = useOperation('readFailedOutput', { service: name }, { watch, enabled: problem !== undefined });
+  if (!why || !first) return null;
   // The instances of a service often fail alike.
-  const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason).values()];
+  const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason)].map(([reason, alike]) => <Cause key={reason} alike={alike} />);
+  if (!problem)
+    return (
+      <details>
+        <summary>Waiting: {first.message}</summary>
+        <div className="notice why idle">{causes}</div>
+      </details>
+    );
   const [output] = failed?.outputs ?? [];
   const [next] = why.next;
   return (
-    <section className={`notice why ${isFailing ? 'bad' : 'warn'}`} aria-label="Why">
-      {causes.map(
-        ([first, ...others]) =>
-          first && (
-            <div key={first.reason}>
-              <small className="row muted">
-                <span className="grow">
-                  {wordsOf(first.reason)} · {first.subject}
-                </span>
-                {first.since && <Time at={first.since} />}
-              </small>
-              <h2>
-                <Sentence text={first.message} />
-              </h2>
-              <p>
-                <Sentence text={first.advice} />
-              </p>
-              {others.length > 0 && (
-                <details>
-                  <summary>{others.length} more of this kind</summary>
-                  <Output label="More of this kind" text={others.map(({ message, subject }) => `${subject}: ${message}`).join('\n')} />
-                </details>
-              )}
-            </div>
-          ),
-      )}
+    <section className={`notice why ${severities[problem.severity]}`} aria-label="Why">
+      {causes}
       {output && (
         <div>
           <small className="muted">Last output of {output.instance_id}</small>
@@ -49,9 +39,35 @@ export function Why({ name, isFailing }: { name: string; isFailing: boolean }) {
       )}
       {next && (
         <p className="muted">
-          Next: {next.action}, {/^\d{4}-/.test(next.when) ? <Time at={next.when} /> : next.when}
+          Next: {next.action} ({/^\d{4}-/.test(next.when) ? <Time at={next.when} /> : next.when})
         </p>
       )}
     </section>
+  );
+}
+
+function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
+  if (!first) return null;
+  return (
+    <div>
+      <small className="row muted">
+        <span className="grow">
+          {wordsOf(first.reason)} · {first.subject}
+        </span>
+        {first.since && <Time at={first.since} />}
+      </small>
+      <h2>
+        <Sentence text={first.message} />
+      </h2>
+      <p>
+        <Sentence text={first.advice} />
+      </p>
+      {others.length > 0 && (
+        <details>
+          <summary>{others.length} more of this kind</summary>
+          <Output label="More of this kind" text={others.map(({ message, subject }) => `${subject}: ${message}`).join('\n')} />
+        </details>
+      )}
+    </div>
   );
 }

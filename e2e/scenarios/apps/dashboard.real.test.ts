@@ -1,0 +1,242 @@
+// The dashboard in Chromium, on a cluster with containers and two controllers. With UPDATE=1 it writes the screenshots in docs/images/.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { type Browser, checkAccessible, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
+import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/servers/dockerd.ts';
+import { apply, docker, eventually, type Manifest, nodesOf, readRecord, rollOut, startScene } from '#e2e/scenarios/support.ts';
+import type { Service } from '#model/generated.ts';
+
+let engine: DockerEngineHandle;
+let cluster: Cluster;
+let browser: Browser;
+let page: Page;
+/** The leader, which also serves the page. */
+let serving: ControllerHandle;
+
+const markup = '<img src=x onerror=alert(1)>';
+const serve = 'exec /busybox httpd -f -p 8080 -h /www';
+const images = ['web:2.4', 'api:1.8', 'api:1.9', 'db:16', 'cache:7', 'reports:3'].map((name) => `localhost/shop/${name}`);
+const composeFile = `
+x-app: &app { expose: [8080], stop_grace_period: 1s, restart: always }
+services:
+  web: { <<: *app, image: localhost/shop/web:2.4, depends_on: [api], command: [/busybox, sh, -c, 'echo started; echo "GET /${markup}"; ${serve}'] }
+  api: { <<: *app, image: localhost/shop/api:1.8, depends_on: [db, cache], deploy: { replicas: 2 } }
+  db: { <<: *app, image: localhost/shop/db:16 }
+  cache: { <<: *app, image: localhost/shop/cache:7 }
+`;
+
+before(async () => {
+  engine = await ensureDocker();
+  await ensureBenchImage(engine);
+  for (const image of images) await docker(engine, 'tag', benchImage, image);
+  ({ cluster } = await startScene(engine, { name: 'demo', nodes: 2, controllers: 2, firstHost: 101, environment: 'prod', caddy: false }));
+  await apply(
+    cluster,
+    { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' },
+    ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker'] })),
+  );
+  serving = await eventually(cluster, 'a leader', async () => {
+    for (const one of cluster.controllers) if (await leads(cluster, one)) return one;
+    return undefined;
+  });
+  browser = await startBrowser();
+});
+
+afterEach(() => assert.deepEqual(browser.faults, []));
+
+after(async () => {
+  await browser?.close();
+  await cluster?.stop();
+  await engine?.stop();
+});
+
+const region = (name: string) => page.getByRole('region', { name, exact: true });
+const link = (name: string) => page.getByRole('link', { name, exact: true }).first();
+const rolloutShows = (text: string) => region('Rollout').getByText(text, { exact: true }).waitFor();
+const visit = (path: string) => page.goto(serving.apiUrl + path);
+const stored = async (name: string) => (await readRecord<Service>(cluster, `services/${name}`)) as Service;
+
+async function changed(name: string, fields: Manifest, run: Manifest = {}): Promise<Manifest> {
+  const service = await stored(name);
+  return { ...service, ...fields, run: { ...service.run, ...run } };
+}
+
+async function confirm(label: string): Promise<void> {
+  await page.getByRole('dialog').getByRole('button', { name: label, exact: true }).click();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+}
+
+test('a link logs in once, and without a session every address shows the login', async () => {
+  const { url } = await cluster.ctlJson<{ url: string }>(['dashboard']);
+  const address = `${serving.apiUrl}/login${new URL(url).hash}`;
+  page = await browser.open(address);
+  await page.getByText('No services yet').waitFor();
+  assert.equal(page.url(), `${serving.apiUrl}/`);
+  await checkAccessible(page);
+
+  const other = await browser.open();
+  await other.goto(address);
+  await other.getByRole('alert').waitFor();
+  await checkAccessible(other);
+  await other.goto(`${serving.apiUrl}/services/web`);
+  await other.getByRole('heading', { name: 'Log in' }).waitFor();
+  await other.close();
+});
+
+test('a compose file is deployed after its difference is confirmed, and its stack shows the calls', async () => {
+  await link('Deploy a stack').click();
+  await page.getByLabel('Stack').first().fill('shop');
+  await page.getByLabel('Compose file').fill(composeFile);
+  await page.getByRole('button', { name: 'Deploy', exact: true }).click();
+  await page.getByRole('dialog').getByText('service/shop-api', { exact: true }).waitFor();
+  assert.equal(await stored('shop-api'), undefined);
+  await confirm('Deploy');
+  await visit('/stacks/shop');
+  await page.locator('.page-head').getByText('Ready', { exact: true }).waitFor();
+  await page.getByRole('group', { name: 'Map of calls' }).getByRole('link', { name: 'cache' }).waitFor();
+  await page.getByRole('row', { name: 'shop-web → shop-api' }).waitFor();
+});
+
+test('a refused call is shown, and its button allows it', async () => {
+  const run = { image: 'localhost/shop/reports:3', stop_timeout_s: 1 };
+  await rollOut(cluster, {
+    name: 'stats-reports',
+    stack: 'stats',
+    protocol: 'http',
+    ports: { http: 8080 },
+    run,
+    health: { type: 'none' },
+    after: ['shop-db'],
+  });
+  const call = page.getByRole('row', { name: 'stats-reports → shop-db' });
+  await call.getByText('Refused', { exact: true }).waitFor();
+  await checkAccessible(page);
+  await updateScreenshot(page, 'stack');
+  await call.getByRole('button', { name: 'Allow' }).click();
+  await page.getByRole('dialog').getByText('policy/allow-stats-reports-to-shop-db', { exact: true }).waitFor();
+  await confirm('Allow');
+  await call.getByText(/Mutual TLS|Within one node/).waitFor();
+});
+
+test('markup in logs, labels and addresses stays text, and a search finds a line', async () => {
+  await visit('/services/shop-web/logs');
+  const logs = page.getByRole('log');
+  await logs.getByText('started').first().waitFor();
+  await page.getByLabel('Search the logs').fill('<img');
+  await logs.locator('mark').first().waitFor();
+  await logs.getByText('started').first().waitFor({ state: 'detached' });
+  await logs.getByText(`GET /${markup}`).first().waitFor();
+  await checkAccessible(page);
+  await apply(cluster, await changed('shop-web', {}, { labels: { note: markup } }));
+  await link('Revisions').click();
+  await page.getByRole('list', { name: 'Revisions' }).getByText(markup).waitFor();
+  await visit(`/stacks/${encodeURIComponent(markup)}`);
+  await page.getByRole('heading', { name: '<img src' }).waitFor();
+  assert.equal(await page.locator('img').count(), 0);
+});
+
+test('the page follows a rolling update, and says so while its controller is dead', async () => {
+  await visit('/services/shop-api');
+  await rolloutShows('Complete');
+  // The first new instance counts as ready only after the test has ended this wait.
+  await apply(cluster, await changed('shop-api', { update: { min_ready_s: 3000, deadline_s: 3600 } }, { image: 'localhost/shop/api:1.9' }));
+  await rolloutShows('1 of 2 ready');
+  await rolloutShows('Progressing');
+  // Its code is the last that the page loads.
+  await region('Usage').waitFor();
+  await checkAccessible(page);
+
+  await serving.kill();
+  await page.getByText('No connection to the controller').waitFor();
+  await rollOut(cluster, await changed('shop-api', { update: { min_ready_s: 0, auto_rollback: false } }));
+  await rolloutShows('Progressing');
+  serving.start();
+  await rolloutShows('Complete');
+  await page.getByText('No connection to the controller').waitFor({ state: 'detached' });
+});
+
+test('the overview leads to the cause of a failure and its last output, and a rollback ends it', async () => {
+  await link('Overview').click();
+  const lastLine = 'error: column "discount" does not exist; run the migration first';
+  const command = ['/busybox', 'sh', '-c', `echo connected to db:5432; echo '${lastLine}'; exit 1`];
+  await apply(cluster, await changed('shop-api', {}, { command }));
+  await region('Problems').getByText(/exit/i).first().waitFor();
+  await checkAccessible(page);
+  await updateScreenshot(page, 'overview');
+  await region('Problems').getByRole('link', { name: 'shop-api' }).first().click();
+  await region('Why').getByRole('group', { name: 'Last output' }).getByText(lastLine).waitFor();
+  await checkAccessible(page);
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await checkAccessible(page);
+  await updateScreenshot(page, 'service');
+  await page.emulateMedia({ colorScheme: 'light' });
+
+  await link('Revisions').click();
+  await page.getByRole('listitem').filter({ hasText: 'Revision 2' }).getByRole('button', { name: 'Roll back' }).click();
+  await page.getByRole('dialog').getByText('photoncloud-ctl rollout undo shop-api --to-revision 2').waitFor();
+  await page.getByRole('dialog').locator('del').getByText('run the migration first').waitFor();
+  await checkAccessible(page);
+  assert.deepEqual((await stored('shop-api')).run?.command, command);
+  await confirm('Roll back');
+  await page.locator('.page-head').getByText('Ready', { exact: true }).waitFor();
+  await region('Why').waitFor({ state: 'detached' });
+});
+
+test('a rollback to a revision with host access asks for the grant', async () => {
+  const plain = await changed('stats-reports', {});
+  await apply(cluster, await changed('stats-reports', {}, { pid: 'host' }));
+  await visit('/services/stats-reports/revisions');
+  const granted = page.getByRole('listitem').filter({ hasText: 'Revision 2' });
+  await granted.waitFor();
+  await apply(cluster, plain);
+  // The grant stays if an instance of that revision had started.
+  await cluster.ctl(['grant', 'revoke', 'stats-reports', '--yes']);
+  await granted.getByRole('button', { name: 'Roll back' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
+  await page.getByLabel('Grant this host access').check();
+  await checkAccessible(page);
+  assert.equal((await stored('stats-reports')).run?.pid, undefined);
+  await confirm('Roll back');
+  assert.equal((await stored('stats-reports')).run?.pid, 'host');
+});
+
+test('a deployer of one stack is offered only its actions, and a viewer none', async () => {
+  for (const [role, state] of [
+    ['deployer', 'visible'],
+    ['viewer', 'detached'],
+  ] as const) {
+    const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, '--stack', 'shop', '--ttl', '1d']);
+    const other = await browser.open();
+    await other.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
+    await other.goto(serving.apiUrl);
+    await other.getByRole('table', { name: 'services' }).waitFor();
+    assert.equal(await other.getByRole('link', { name: 'stats-reports', exact: true }).count(), 0);
+    const answered = other.waitForResponse((response) => response.request().postData()?.includes('scaleServices') === true);
+    await other.getByRole('table', { name: 'services' }).getByRole('link', { name: 'shop-db' }).click();
+    await (await answered).finished();
+    await other.getByRole('link', { name: 'Revisions' }).click();
+    await other.getByText('Revision 1').waitFor();
+    await other.getByRole('button', { name: 'Scale' }).waitFor({ state });
+    await other.close();
+  }
+});
+
+test('on a phone no page is wider than the screen, and the keyboard scales a service', async () => {
+  await page.setViewportSize({ width: 375, height: 740 });
+  for (const path of ['/', '/stacks/shop', '/services/shop-cache']) {
+    await visit(path);
+    await page.getByRole('table').first().waitFor();
+    await page.locator('.loading').first().waitFor({ state: 'detached' });
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
+  }
+  await page.getByRole('button', { name: 'Scale' }).press('Enter');
+  await page.getByRole('dialog').waitFor();
+  await page.keyboard.press('ArrowDown');
+  await page.getByRole('dialog').getByText('photoncloud-ctl scale shop-cache=0').waitFor();
+  await page.keyboard.press('Enter');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  assert.equal((await stored('shop-cache')).replicas, 0);
+});

@@ -1,7 +1,7 @@
 // The dashboard in Chromium, on a cluster with containers and two controllers. With UPDATE=1 it writes the screenshots in docs/images/.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { type Browser, checkAccessible, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
 import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
@@ -56,6 +56,8 @@ after(async () => {
 const region = (name: string) => page.getByRole('region', { name, exact: true });
 const link = (name: string) => page.getByRole('link', { name, exact: true }).first();
 const rolloutShows = (text: string) => region('Rollout').getByText(text, { exact: true }).waitFor();
+/** For a page that changes meanwhile: its element could move between the press of a mouse button and the release. */
+const select = (element: Locator) => element.dispatchEvent('click');
 const visit = (path: string) => page.goto(serving.apiUrl + path);
 const stored = async (name: string) => (await readRecord<Service>(cluster, `services/${name}`)) as Service;
 
@@ -131,7 +133,7 @@ test('markup in logs, labels and addresses stays text, and a search finds a line
   await logs.getByText(`GET /${markup}`).first().waitFor();
   await checkAccessible(page);
   await apply(cluster, await changed('shop-web', {}, { labels: { note: markup } }));
-  await link('Revisions').click();
+  await select(link('Revisions'));
   await page.getByRole('list', { name: 'Revisions' }).getByText(markup).waitFor();
   await visit(`/stacks/${encodeURIComponent(markup)}`);
   await page.getByRole('heading', { name: '<img src' }).waitFor();
@@ -164,18 +166,25 @@ test('the overview leads to the cause of a failure and its last output, and a ro
   const command = ['/busybox', 'sh', '-c', `echo connected to db:5432; echo '${lastLine}'; exit 1`];
   await apply(cluster, await changed('shop-api', {}, { command }));
   await region('Problems').getByText(/exit/i).first().waitFor();
+  await region('Services')
+    .getByText(/Update blocked|Not ready/)
+    .first()
+    .waitFor();
   await checkAccessible(page);
   await updateScreenshot(page, 'overview');
-  await region('Problems').getByRole('link', { name: 'shop-api' }).first().click();
+  await select(region('Problems').getByRole('link', { name: 'shop-api' }).first());
   await region('Why').getByRole('group', { name: 'Last output' }).getByText(lastLine).waitFor();
+  const rollBack = region('Why').getByRole('button', { name: 'Roll back' });
+  await rollBack.waitFor();
   await checkAccessible(page);
   await page.emulateMedia({ colorScheme: 'dark' });
   await checkAccessible(page);
   await updateScreenshot(page, 'service');
   await page.emulateMedia({ colorScheme: 'light' });
 
-  await link('Revisions').click();
-  await page.getByRole('listitem').filter({ hasText: 'Revision 2' }).getByRole('button', { name: 'Roll back' }).click();
+  await select(link('Open its logs'));
+  await page.getByRole('log').getByText(lastLine).first().waitFor();
+  await select(rollBack);
   await page.getByRole('dialog').getByText('photoncloud-ctl rollout undo shop-api --to-revision 2').waitFor();
   await page.getByRole('dialog').locator('del').getByText('run the migration first').waitFor();
   await checkAccessible(page);
@@ -194,7 +203,7 @@ test('a rollback to a revision with host access asks for the grant', async () =>
   await apply(cluster, plain);
   // The grant stays if an instance of that revision had started.
   await cluster.ctl(['grant', 'revoke', 'stats-reports', '--yes']);
-  await granted.getByRole('button', { name: 'Roll back' }).click();
+  await select(granted.getByRole('button', { name: 'Roll back' }));
   await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
   await page.getByLabel('Grant this host access').check();
   await checkAccessible(page);
@@ -215,10 +224,10 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
     await other.getByRole('table', { name: 'services' }).waitFor();
     assert.equal(await other.getByRole('link', { name: 'stats-reports', exact: true }).count(), 0);
     const answered = other.waitForResponse((response) => response.request().postData()?.includes('scaleServices') === true);
-    await other.getByRole('table', { name: 'services' }).getByRole('link', { name: 'shop-db' }).click();
+    await select(other.getByRole('table', { name: 'services' }).getByRole('link', { name: 'shop-db' }));
     await (await answered).finished();
-    await other.getByRole('link', { name: 'Revisions' }).click();
-    await other.getByText('Revision 1').waitFor();
+    await select(other.getByRole('link', { name: 'Revisions' }));
+    await other.getByRole('list', { name: 'Revisions' }).waitFor();
     await other.getByRole('button', { name: 'Scale' }).waitFor({ state });
     await other.close();
   }
@@ -239,4 +248,25 @@ test('on a phone no page is wider than the screen, and the keyboard scales a ser
   await page.keyboard.press('Enter');
   await page.getByRole('dialog').waitFor({ state: 'detached' });
   assert.equal((await stored('shop-cache')).replicas, 0);
+});
+
+test('a pasted manifest is applied, and a service and a stack are deleted after their confirmation', async () => {
+  await visit('/deploy');
+  await page
+    .getByLabel('Compose file')
+    .fill(`kind: Service\nname: hello\nreplicas: 0\nprotocol: http\nports: { http: 8080 }\nrun: { image: ${benchImage} }`);
+  await page.getByRole('button', { name: 'Apply' }).click();
+  await page.getByRole('dialog').getByText('service/hello', { exact: true }).waitFor();
+  await confirm('Apply');
+  for (const [path, name] of [
+    ['/services/hello', 'hello'],
+    ['/stacks/stats', 'stats-reports'],
+  ] as const) {
+    await visit(path);
+    await select(page.getByRole('button', { name: 'Delete' }));
+    await page.getByRole('dialog').getByText(`service/${name}`, { exact: true }).waitFor();
+    assert.ok(await stored(name));
+    await confirm('Delete');
+    assert.equal(await stored(name), undefined);
+  }
 });

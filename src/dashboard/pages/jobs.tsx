@@ -45,7 +45,7 @@ function JobList() {
             empty={
               <Empty title="No jobs yet">
                 <p>
-                  Apply a manifest with <code>kind: Job</code>.
+                  Paste a manifest with <code>kind: Job</code> into <Link href="/deploy">Deploy</Link>.
                 </p>
               </Empty>
             }

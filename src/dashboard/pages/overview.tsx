@@ -16,11 +16,13 @@ import {
   type ServiceSummary,
   ServiceTable,
   stateOf,
+  withProblems,
 } from './subjects.tsx';
 
 export function Overview() {
   const problems = useOperation('listProblems', {});
   const services = useOperation('listServices', {}, { watch: serviceKinds });
+  const all = withProblems(services.data, problems.data);
   const events = useOperation('listEvents', {}, { watch: ['event'] });
   const [cluster] = useRecords('cluster').data ?? [];
   const mayDeploy = useMay('deployStack');
@@ -44,12 +46,12 @@ export function Overview() {
           }
         </Loaded>
       </Section>
-      <Stacks services={services.data ?? []} />
+      <Stacks services={all} />
       <Section title="Services" note={services.data?.length || undefined}>
         <Loaded query={services}>
           {(found) =>
             found.length > 0 ? (
-              <ServiceTable services={found} first={10} />
+              <ServiceTable services={all} first={10} />
             ) : (
               <Empty title="No services yet">
                 <p>Deploy a compose file here, or from a terminal.</p>
@@ -63,7 +65,7 @@ export function Overview() {
         <Nodes />
         <Section title="Recent changes">
           <div className="brief">
-            <Loaded query={events}>{(found) => <Events events={found.slice(-6)} />}</Loaded>
+            <Loaded query={events}>{(found) => <Events events={found.filter(({ kind }) => kind !== 'instance').slice(-6)} />}</Loaded>
           </div>
         </Section>
       </div>

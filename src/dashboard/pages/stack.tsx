@@ -1,13 +1,13 @@
 // A stack: its services, and the calls between them.
 import { lazy, Suspense } from 'react';
-import { Link, useParams } from 'wouter';
+import { Link, useLocation, useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Loaded, Loading, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, ctl, Status } from '#dashboard/ui/text.tsx';
 import { type Call, securityOf } from './calls.ts';
-import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, ServiceTable } from './subjects.tsx';
+import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, ServiceTable, withProblems } from './subjects.tsx';
 
 const CallMap = lazy(() => import('./call-map.tsx'));
 
@@ -19,7 +19,7 @@ export function Stack() {
   const services = useOperation('listServices', { stack }, { watch: serviceKinds });
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
   const problems = useOperation('listProblems', {}).data?.filter((one) => one.stack === stack) ?? [];
-  const all = services.data ?? [];
+  const all = withProblems(services.data, problems);
   const [worst] = byUrgency(all);
   return (
     <Page
@@ -27,7 +27,7 @@ export function Stack() {
       parents={[{ label: 'Overview', href: '/' }]}
       status={worst && <ServiceStatus service={worst} />}
       summary={worst && `Stack of ${count(all.length, 'service')}`}
-      actions={worst && <Restart stack={stack} services={all} />}
+      actions={worst && <StackActions stack={stack} services={all} />}
     >
       {problems.length > 0 && <Problems problems={problems} />}
       <Loaded query={services}>
@@ -44,7 +44,7 @@ export function Stack() {
                     <>
                       <Suspense fallback={<Loading />}>
                         {found.length <= mostOnMap && known.length <= 3 * mostOnMap && (
-                          <CallMap stack={stack} services={found} calls={known} />
+                          <CallMap stack={stack} services={all} calls={known} />
                         )}
                       </Suspense>
                       {known.length > 0 && <Calls stack={stack} calls={known} />}
@@ -53,7 +53,7 @@ export function Stack() {
                 </Loaded>
               </Section>
               <Section title="Services">
-                <ServiceTable services={found} first={50} />
+                <ServiceTable services={all} first={50} />
               </Section>
             </>
           )
@@ -63,18 +63,34 @@ export function Stack() {
   );
 }
 
-function Restart({ stack, services }: { stack: string; services: readonly ServiceSummary[] }) {
+function StackActions({ stack, services }: { stack: string; services: readonly ServiceSummary[] }) {
+  const [, navigate] = useLocation();
   const notes = ['a rollout replaces its instances'];
   return (
-    <Action
-      label="Restart"
-      title={`Restart ${stack}`}
-      operation="restartStack"
-      input={{ stack }}
-      stack={stack}
-      changes={services.flatMap((one) => (one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes }))}
-      command={ctl('stack', 'restart', stack)}
-    />
+    <>
+      <Action
+        label="Restart"
+        title={`Restart ${stack}`}
+        operation="restartStack"
+        input={{ stack }}
+        stack={stack}
+        changes={services.flatMap((one) => (one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes }))}
+        command={ctl('stack', 'restart', stack)}
+      />
+      <Action
+        label="Delete"
+        look="danger"
+        title={`Delete ${stack}`}
+        operation="deleteStack"
+        input={{ stack, force: true }}
+        stack={stack}
+        changes={services.map((one) => ({ subject: `service/${one.service}`, action: 'delete' }))}
+        command={ctl('stack', 'delete', stack, '--force')}
+        onDone={() => navigate('/')}
+      >
+        <p className="muted">Its instances stop, and its policies are deleted too. The data in its volumes stays.</p>
+      </Action>
+    </>
   );
 }
 

@@ -6,16 +6,27 @@ import { Empty } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
-export type ServiceSummary = ResultOf<'listServices'>[number];
+export type ServiceSummary = ResultOf<'listServices'>[number] & { hasProblem: boolean };
+export type Problem = ResultOf<'listProblems'>[number];
+
+export function serviceOf({ subject }: Problem): string | undefined {
+  return /^(?:service|instance|job-run)\/([^/ ]+)/.exec(subject)?.[1];
+}
+
+export function withProblems(services: ResultOf<'listServices'> | undefined, problems: readonly Problem[] = []): ServiceSummary[] {
+  const names = new Set(problems.map(serviceOf));
+  return (services ?? []).map((one) => ({ ...one, hasProblem: names.has(one.service) }));
+}
 
 /** The records that the state of a service depends on. */
 export const serviceKinds = ['service', 'service-status', 'instance', 'job-run', 'liveness'] as const;
 
 const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 
-export function stateOf({ state, ready, desired, is_job: isJob }: ServiceSummary): { tone: Tone; label: string } {
+export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): { tone: Tone; label: string } {
   if (state === 'waiting' && isJob) return { tone: 'idle', label: 'Waiting' };
-  if (state === 'waiting') return ready < desired ? { tone: 'warn', label: 'Not ready' } : { tone: 'busy', label: 'Updating' };
+  if (state === 'waiting' && ready < desired) return { tone: 'warn', label: 'Not ready' };
+  if (state === 'waiting') return hasProblem ? { tone: 'warn', label: 'Update blocked' } : { tone: 'busy', label: 'Updating' };
   return { tone: state === 'failed' ? 'bad' : state === 'stopped' ? 'idle' : 'good', label: wordsOf(state) };
 }
 
@@ -144,6 +155,7 @@ export function Events({ events }: { events: ResultOf<'listEvents'> }) {
               </Link>
             )}{' '}
             <span className="muted">
+              {kind !== 'instance' && `${wordsOf(reason)}: `}
               {message}
               {count > 1 && ` (${count} times)`}
             </span>

@@ -39,6 +39,7 @@ interface ActionProps<N extends OperationName> {
   /** Keeps the dialog open with the result, such as a new token. */
   showResult?: (result: ResultOf<N>) => ReactNode;
   onOpen?: () => void;
+  onClose?: () => void;
   onProgress?: (progress: ProgressOf<N>) => void;
   onDone?: (result: ResultOf<N>) => void;
 }
@@ -50,12 +51,16 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
     props.onOpen?.();
     setOpen(true);
   };
+  const close = (): void => {
+    props.onClose?.();
+    setOpen(false);
+  };
   return (
     <>
       <button type="button" className={props.look} aria-haspopup="dialog" onClick={open}>
         {props.label}
       </button>
-      {isOpen && <Confirmation {...props} onClose={() => setOpen(false)} />}
+      {isOpen && <Confirmation {...props} onClose={close} />}
     </>
   );
 }
@@ -96,7 +101,7 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
 
 const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'rollbackStack', 'putRecord', 'writeEdit', 'setSecret']);
 
-function Confirmation<N extends OperationName>(props: ActionProps<N> & { onClose: () => void }) {
+function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showResult, onDone, onClose } = props;
   const { preview, change, requests, isAsked, isExplained } = useConfirmation(props);
   const [agreed, setAgreed] = useState('');

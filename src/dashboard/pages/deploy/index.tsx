@@ -1,6 +1,6 @@
-// Deploys compose files as a stack. They stay in the page's memory: a file such as .env has secrets.
+// Deploys compose files as a stack, or applies manifests. They stay in the page's memory: a file such as .env has secrets.
 import { useMemo, useRef, useState } from 'react';
-import { useParams } from 'wouter';
+import { useLocation, useParams } from 'wouter';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Field, Page, Section } from '#dashboard/ui/layout.tsx';
 import { ctl } from '#dashboard/ui/text.tsx';
@@ -8,6 +8,13 @@ import { Editor } from './editor.tsx';
 import { bundleOf, type ComposeFile } from './files.ts';
 import { type Deployment, Progress } from './progress.tsx';
 import { Review, type StackEvent } from './review.tsx';
+
+const review = 'The changes appear here, with every key that is refused or ignored.';
+const hints = {
+  empty: ['No compose file yet', review],
+  unnamed: ['The stack needs a name', review],
+  manifest: ['This file has manifests', 'Apply shows their difference before it writes them.'],
+} as const;
 
 export function Deploy() {
   const [typed, setTyped] = useState(useParams()['stack']);
@@ -19,7 +26,9 @@ export function Deploy() {
   const stack = typed ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? '';
   const input = useMemo(() => ({ stack, bundle: bundleOf(files), prune }), [stack, files, prune]);
   if (deployment) return <Progress deployment={deployment} onEdit={() => setDeployment(undefined)} />;
-  const isComplete = stack !== '' && text.trim() !== '';
+  const isManifest = /^kind: /m.test(text) && !/^services:/m.test(text);
+  const isComplete = !isManifest && stack !== '' && text.trim() !== '';
+  const hint = isManifest ? hints.manifest : text.trim() === '' ? hints.empty : hints.unnamed;
   const action = isComplete ? (
     <Action
       label="Deploy"
@@ -38,12 +47,17 @@ export function Deploy() {
     </button>
   );
   return (
-    <Page title="Deploy" summary="Create or update a stack from a compose file. You see the difference first." actions={action}>
+    <Page
+      title="Deploy"
+      summary="Deploy a compose file as a stack, or apply manifests. You see the difference first."
+      actions={isManifest && files[0] ? <Apply {...files[0]} /> : action}
+    >
       <div className="columns deploy">
         <div className="column">
           <Field label="Stack">
             <input
               placeholder="shop"
+              disabled={isManifest}
               autoCapitalize="off"
               spellCheck={false}
               value={stack}
@@ -52,7 +66,7 @@ export function Deploy() {
           </Field>
           <Editor files={files} onChange={setFiles} />
           <label className="row">
-            <input type="checkbox" checked={prune} onChange={({ target }) => setPrune(target.checked)} />
+            <input type="checkbox" disabled={isManifest} checked={prune} onChange={({ target }) => setPrune(target.checked)} />
             Delete services that are no longer in the file
           </label>
         </div>
@@ -60,12 +74,27 @@ export function Deploy() {
           {isComplete ? (
             <Review input={input} />
           ) : (
-            <Empty title={text.trim() === '' ? 'No compose file yet' : 'The stack needs a name'}>
-              <p>The changes appear here, with every key that is refused or ignored.</p>
+            <Empty title={hint[0]}>
+              <p>{hint[1]}</p>
             </Empty>
           )}
         </Section>
       </div>
     </Page>
+  );
+}
+
+function Apply({ path, text }: ComposeFile) {
+  const [, navigate] = useLocation();
+  return (
+    <Action
+      label="Apply"
+      look="primary"
+      title={`Apply ${path}`}
+      operation="applyDocuments"
+      input={{ sources: [{ file: path, text }] }}
+      command={ctl('apply', '-f', path)}
+      onDone={() => navigate('/')}
+    />
   );
 }

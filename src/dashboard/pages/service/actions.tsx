@@ -1,17 +1,20 @@
 // What a person can do to a service.
 import { useState } from 'react';
+import { useLocation } from 'wouter';
+import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
 import { Field } from '#dashboard/ui/layout.tsx';
 import { ctl } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 
-export function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
+function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
   return [{ subject: `service/${name}`, action: differences.length > 0 ? 'update' : 'unchanged', differences, notes }];
 }
 
 export function ServiceActions({ service }: OfService) {
   const { name, stack, restart = 0 } = service;
+  const [, navigate] = useLocation();
   return (
     <>
       {service.mode !== 'global' && <Scale service={service} />}
@@ -27,6 +30,17 @@ export function ServiceActions({ service }: OfService) {
           'a rollout replaces every instance with a new one',
         )}
         command={ctl('rollout', 'restart', name)}
+      />
+      <Action
+        label="Delete"
+        look="danger"
+        title={`Delete ${name}`}
+        operation="deleteRecords"
+        input={{ kind: 'service', ids: [name] }}
+        stack={stack}
+        changes={[{ subject: `service/${name}`, action: 'delete', notes: ['its instances stop; the data in their volumes stays'] }]}
+        command={ctl('delete', 'service', name)}
+        onDone={() => navigate('/')}
       />
     </>
   );
@@ -73,6 +87,28 @@ export function Pause({ service: { name, stack, update } }: OfService) {
       stack={stack}
       changes={updateOf(name, [{ path: 'update.paused', before: isPaused, after: !isPaused }])}
       command={ctl('rollout', label.toLowerCase(), name)}
+    />
+  );
+}
+
+interface RollBackProps extends OfService {
+  to: ResultOf<'compareRevisions'>[number];
+  onOpen?: () => void;
+  onClose?: () => void;
+}
+
+export function RollBack({ service: { name, stack }, to, ...events }: RollBackProps) {
+  const { revision, number = revision, to_return: back } = to;
+  return (
+    <Action
+      label="Roll back"
+      title={`Roll ${name} back to revision ${number}`}
+      operation="undoRollout"
+      input={{ service: name, toRevision: revision }}
+      stack={stack}
+      changes={updateOf(name, back)}
+      command={ctl('rollout', 'undo', name, '--to-revision', number)}
+      {...events}
     />
   );
 }

@@ -2,7 +2,7 @@
 import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
-import { Events, ServiceStatus } from '#dashboard/pages/subjects.tsx';
+import { Events, serviceOf, ServiceStatus, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Logs } from './logs.tsx';
@@ -25,7 +25,8 @@ export function Service() {
   const { name = '', tab } = useParams();
   const records = useRecords('service', name);
   const service = records.data?.find((one) => one.name === name);
-  const [state] = useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data ?? [];
+  const problems = useOperation('listProblems', {}).data ?? [];
+  const [state] = withProblems(useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data, problems);
   const offered = tabs.filter(({ isFor }) => !service || (isFor?.(service) ?? true));
   const Content = offered.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
   const stack = service?.stack === undefined ? [] : [{ label: service.stack, href: `/stacks/${service.stack}` }];
@@ -37,7 +38,7 @@ export function Service() {
       summary={state && <span className="clipped">{state.image}</span>}
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
-      <Why name={name} />
+      <Why name={name} service={service} problem={problems.find((one) => serviceOf(one) === name)} />
       <Loaded query={records}>
         {() =>
           service ? (

@@ -121,7 +121,7 @@ function Routes({ service: { routes = [] } }: OfService) {
             title: 'Certificate',
             cell: ({ certificate: one }) =>
               one ? (
-                <Status tone={certificateTones[one.state]}>{wordsOf(one.state)}</Status>
+                <Status tone={certificateTones[one.state]}>{wordsOf(one.state.replace('http', 'HTTP'))}</Status>
               ) : (
                 <span className="muted">{certificates ? 'None' : '–'}</span>
               ),

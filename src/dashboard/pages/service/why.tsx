@@ -1,21 +1,37 @@
 // What blocks a service, what to do about it, and the last output of an instance that failed.
-import { useOperation } from '#dashboard/api/queries.ts';
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { statusOf } from '#dashboard/api/client.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
-import { severities } from '#dashboard/pages/subjects.tsx';
+import { type Problem, severities } from '#dashboard/pages/subjects.tsx';
 import { Output, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
-import { recordsOf } from './service.ts';
+import { RollBack } from './actions.tsx';
+import { type OfService, recordsOf } from './service.ts';
 
 type Obstacle = ResultOf<'explainSubject'>['blocked'][number];
 
-/** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
-export function Why({ name }: { name: string }) {
-  const subject = `service/${name}`;
+/** `previous`: the revision that an unfinished rollout replaces. */
+function useFindings(name: string, problem: Problem | undefined) {
   const watch = [...recordsOf(name), 'policy', 'calls', 'grant'] as const;
-  const { data: why } = useOperation('explainSubject', { subject }, { watch });
+  const enabled = problem !== undefined;
+  const { data: why, error } = useOperation('explainSubject', { subject: `service/${name}` }, { watch });
+  const [output] = useOperation('readFailedOutput', { service: name }, { watch, enabled }).data?.outputs ?? [];
+  const rollout = useRecords('service-status', name).data?.[0]?.rollout;
+  const from = rollout?.state === 'complete' ? undefined : rollout?.from_revision;
+  const revisions = useOperation('compareRevisions', { service: name }, { watch, enabled: enabled && from !== undefined }).data;
+  const previous = revisions?.find((one) => one.revision === from && !one.failed && one.to_return.length > 0);
+  return { problem, why: statusOf(error) === 404 ? undefined : why, output, previous };
+}
+
+/** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
+export function Why(props: { name: string; service: OfService['service'] | undefined; problem: Problem | undefined }) {
+  const { name, service } = props;
+  const live = useFindings(name, props.problem);
+  // A problem can vanish for a moment while the app restarts, which must not close the dialog.
+  const [held, setHeld] = useState<typeof live>();
+  const { problem, why, output, previous } = held ?? live;
   const [first] = why?.blocked ?? [];
-  const { data: problems } = useOperation('listProblems', {}, { watch, enabled: first !== undefined });
-  const problem = first && problems?.find((one) => !one.subject.startsWith('node/') && one.subject.split(/[/ ]/)[1] === name);
-  const { data: failed } = useOperation('readFailedOutput', { service: name }, { watch, enabled: problem !== undefined });
   if (!why || !first) return null;
   // The instances of a service often fail alike.
   const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason)].map(([reason, alike]) => <Cause key={reason} alike={alike} />);
@@ -26,8 +42,6 @@ export function Why({ name }: { name: string }) {
         <div className="notice why idle">{causes}</div>
       </details>
     );
-  const [output] = failed?.outputs ?? [];
-  const [next] = why.next;
   return (
     <section className={`notice why ${severities[problem.severity]}`} aria-label="Why">
       {causes}
@@ -37,12 +51,27 @@ export function Why({ name }: { name: string }) {
           <Output label="Last output" text={output.lines.join('\n')} />
         </div>
       )}
-      {next && (
-        <p className="muted">
-          Next: {next.action} ({/^\d{4}-/.test(next.when) ? <Time at={next.when} /> : next.when})
-        </p>
-      )}
+      <footer className="row">
+        {service && previous && (
+          <RollBack service={service} to={previous} onOpen={() => setHeld(live)} onClose={() => setHeld(undefined)} />
+        )}
+        {output && (
+          <Link className="button" href={`/services/${name}/logs?instance=${output.instance_id}`}>
+            Open its logs
+          </Link>
+        )}
+        {why.next[0] && <Next {...why.next[0]} />}
+      </footer>
     </section>
+  );
+}
+
+function Next({ action, when }: ResultOf<'explainSubject'>['next'][number]) {
+  const isTime = /^\d{4}-/.test(when);
+  return (
+    <p className="muted">
+      Next: {action} ({isTime ? Date.parse(when) > Date.now() + 5000 ? <Time at={when} /> : 'now' : when})
+    </p>
   );
 }
 

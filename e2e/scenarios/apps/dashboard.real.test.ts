@@ -71,13 +71,16 @@ async function confirm(label: string): Promise<void> {
   await page.getByRole('dialog').waitFor({ state: 'detached' });
 }
 
-test('a link logs in once, and without a session every address shows the login', async () => {
+test('a link logs in once and replaces a session only on request, and without a session every address shows the login', async () => {
   const { url } = await cluster.ctlJson<{ url: string }>(['dashboard']);
   const address = `${serving.apiUrl}/login${new URL(url).hash}`;
   page = await browser.open(address);
   await page.getByText('No services yet').waitFor();
   assert.equal(page.url(), `${serving.apiUrl}/`);
   await checkAccessible(page);
+  await visit(`/login${new URL((await cluster.ctlJson<{ url: string }>(['dashboard'])).url).hash}`);
+  await page.getByRole('button', { name: 'Use the link' }).click();
+  await page.getByText('No services yet').waitFor();
 
   const other = await browser.open();
   await other.goto(address);

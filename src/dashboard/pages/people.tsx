@@ -51,7 +51,7 @@ export function People() {
             : 'With one, you log in without a link.'}
         </Credentials>
         <Credentials type="token" actions={<CreateToken />}>
-          A token lets a pipeline deploy, also limited to one stack.
+          A token lets a pipeline deploy, also limited to one stack. Operators create tokens.
         </Credentials>
       </div>
     </Page>

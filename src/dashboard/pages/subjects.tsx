@@ -155,7 +155,7 @@ export function Events({ events }: { events: ResultOf<'listEvents'> }) {
               </Link>
             )}{' '}
             <span className="muted">
-              {kind !== 'instance' && `${wordsOf(reason)}: `}
+              {kind === 'service' && `${wordsOf(reason)}: `}
               {message}
               {count > 1 && ` (${count} times)`}
             </span>

@@ -107,7 +107,7 @@ export async function root(context: Context): Promise<number> {
   const [authorities, controllers] = await Promise.all([recordsOf<CertificateAuthorities>('ca'), recordsOf<Controller>('controller')]);
   const fingerprints = authorities.flatMap((one) => trustedRoots(one)).map(({ fingerprint_sha256 }) => fingerprint_sha256);
   const pem = await askForRoots(
-    controllers.flatMap(({ api = [] }) => api),
+    controllers.flatMap(({ api }) => api),
     fingerprints,
   );
   printResult(context, { roots_pem: pem }, () => context.terminal.out(pem));

@@ -68,7 +68,7 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
   const refused = await cluster.ctl(['apply', '-f', '-', '--allow-host-access', '--wait'], JSON.stringify(service));
   say(refused.stdout + refused.stderr);
   check(refused.stderr.includes(`registry login ${registry}`), 'without a login the service waits, and apply names the command');
-  say(await must(cluster, ['registry', 'login', registry, '--username', registryLogin.username], registryLogin.password));
+  say(await must(cluster, ['registry', 'login', registry, '--user', registryLogin.username], registryLogin.password));
   await readyInstances(cluster, 'private', 1);
   const status = await cluster.ctlJson<{ image_digest?: string }>(['get', 'service-status', 'private']);
   check(status.image_digest === `${registry}/team/app@${digest}`, 'the service has started by itself, with the digest of its tag');

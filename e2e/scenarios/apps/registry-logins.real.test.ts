@@ -43,7 +43,7 @@ after(async () => {
 const appOf = (name: string, image: string, fields: Manifest = {}): Manifest =>
   serviceOf(name, { mesh_mode: 'none', ...fields }, { image, stop_timeout_s: 0 });
 const login = (registry: string, typed: string, ...flags: string[]): Promise<Output> =>
-  cluster.ctl(['registry', 'login', registry, '--username', username, ...flags], `${typed}\n`);
+  cluster.ctl(['registry', 'login', registry, '--user', username, '--password-stdin', ...flags], `${typed}\n`);
 const applyAndWait = (service: Manifest): Promise<Output> =>
   cluster.ctl(['apply', '-f', '-', '--allow-host-access', '--wait=300s'], JSON.stringify({ kind: 'Service', ...service }));
 
@@ -61,7 +61,7 @@ test('a stack waits for its login and continues with a digest; no other stack ru
   const digest = `${repository}@${await pushPrivate(engine, repository)}`;
   const file = join(cluster.dir, 'compose.yaml');
   writeFileSync(file, JSON.stringify({ services: { web: { image: `${repository}:1`, stop_grace_period: '0s' } } }));
-  const command = `add the missing login: photoncloud-ctl registry login ${passwords} --username USER --stack`;
+  const command = `add the missing login: photoncloud-ctl registry login ${passwords} --user USER --stack`;
   assertSays(await cluster.ctl(['stack', 'deploy', 'shop', '-f', file, '--allow-host-access', '--wait=300s']), 1, `${command} shop`);
   assertSays(await cluster.ctl(['why', 'shop-web']), 0, `${command} shop`);
 
@@ -88,7 +88,7 @@ test('with a token service, a job waits for the login of all stacks, and a node 
     mesh_mode: 'none',
     run: { image: `${tokens}/team/report:1`, command: ['/busybox', 'true'] },
   });
-  const command = `photoncloud-ctl registry login ${tokens} --username USER\n`;
+  const command = `photoncloud-ctl registry login ${tokens} --user USER\n`;
   assertSays(await cluster.ctl(['job', 'run', 'report']), 1, command);
   const [waiting] = await cluster.ctlJson<{ run_id: string }[]>(['get', 'job-run']);
   assertSays(await cluster.ctl(['why', `job-run/report/${waiting?.run_id}`]), 0, command);
@@ -112,7 +112,7 @@ test('after a logout apps continue, and a failed pull names the missing login', 
   const digest = await pushPrivate(engine, `${passwords}/team/after`);
   assertSays(await cluster.ctl(['registry', 'logout', tokens]), 0, 'deleted');
   await apply(cluster, appOf('after', `${tokens}/team/after@${digest}`));
-  assertSays(await failedPull('after'), 0, `add the missing login: photoncloud-ctl registry login ${tokens} --username USER\n`);
+  assertSays(await failedPull('after'), 0, `add the missing login: photoncloud-ctl registry login ${tokens} --user USER\n`);
   await readyInstances(cluster, 'blog-late', 1);
 });
 

@@ -11,12 +11,12 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
   group
     .command('login <host>')
     .description('check and save a login; read its password from the terminal or stdin')
-    .requiredOption('-u, --username <name>', 'user name at the registry')
+    .requiredOption('-u, --user <name>', 'user name at the registry')
     // Scripts for `docker login` have it.
     .addOption(new Option('--password-stdin').hideHelp())
     .option('--stack <stack>', 'only for the services of this stack')
     .action(
-      action(async (context, registry, { stack, username }) => {
+      action(async (context, registry, { stack, user: username }) => {
         const { terminal } = context;
         const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
         const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');

@@ -43,5 +43,5 @@ export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }
 }
 
 export function loginCommand(registry: string, stack?: string): string {
-  return `photoncloud-ctl registry login ${registry} --username USER${stack === undefined ? '' : ` --stack ${stack}`}`;
+  return `photoncloud-ctl registry login ${registry} --user USER${stack === undefined ? '' : ` --stack ${stack}`}`;
 }

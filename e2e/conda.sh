@@ -4,8 +4,9 @@
 # Guarantees: each has the pinned version, and is outside the clone. An interrupted installation does not count.
 set -euo pipefail
 
-# To add a program, add its package. Its command has the same name.
-declare -A version_of=([caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1)
+# To add a program, add its package, and its command if that has another name.
+declare -A version_of=([caddy]=2.11.2 [cosign]=3.0.4 [docker-compose]=5.5.1 [restic]=0.18.1 [seaweedfs]=4.18)
+declare -A command_of=([seaweedfs]=weed)
 
 cache=/var/cache/photoncloud-programs
 
@@ -18,7 +19,7 @@ if (($# > 0)); then
   [[ -v version_of[$1] ]] || fail "$1 is not listed in e2e/conda.sh"
   prefix=$cache/$1-${version_of[$1]}
   [[ -e $prefix/.complete ]] || fail "$1 ${version_of[$1]} is not installed. Run e2e/conda.sh as root, as \`make test-all\` does"
-  echo "$prefix/bin/$1"
+  echo "$prefix/bin/${command_of[$1]:-$1}"
   exit
 fi
 

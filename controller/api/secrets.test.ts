@@ -246,6 +246,6 @@ test('a deployer that writes without a pause is refused, and an operator is not'
   const flood = async (secrets: Secrets): Promise<void> => {
     for (let sent = 0; sent <= deployerRate.burst; sent += blocksOf(largestSecretBytes)) await secrets.put(content);
   };
-  await assert.rejects(as('deployer', flood), { code: 'store_full', message: /too many secrets/, next: /Try again/ });
+  await assert.rejects(as('deployer', flood), { code: 'too_many_requests', message: /too many secrets/, next: /Try again/ });
   await as('operator', (secrets) => secrets.put(content));
 });

@@ -126,7 +126,7 @@ export class SecretsApi {
   #charge(bytes: number): void {
     for (let block = blocksOf(bytes); block > 0; block--)
       if (this.#written.fail('deployer') === 'limited')
-        throw new PhotonError('store_full', 'deployers have written or read too many secrets in a short time', {
+        throw new PhotonError('too_many_requests', 'deployers have written or read too many secrets in a short time', {
           next: 'Try again in a minute. See also: photoncloud-ctl audit list',
         });
   }

@@ -18,6 +18,7 @@ const finalCodes: readonly ErrorCode[] = [
   'conflict',
   'api_denied',
   'store_full',
+  'too_many_requests',
 ];
 
 type Request = SecretsRequest | PublicKeyRequest;

@@ -1,6 +1,8 @@
 // Finds root certificates by their fingerprints, before the caller trusts any.
 // Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root; otherwise it fails with
 // `certificate_invalid`.
+import type { CertificateAuthorities, Controller } from '#model/generated.ts';
+import { trustedRoots } from '#plan/security/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
@@ -105,4 +107,13 @@ function handshake(
       reject(new Error('the connection closed before the handshake was complete'));
     });
   });
+}
+
+/** Fetches the roots from a controller, and accepts only those whose fingerprints are in the store's record. Throws as `askForRoots` does. */
+export function askForTrustedRoots(controllers: readonly Controller[], authorities: CertificateAuthorities | undefined): Promise<string> {
+  const fingerprints = authorities ? trustedRoots(authorities).map(({ fingerprint_sha256 }) => fingerprint_sha256) : [];
+  return askForRoots(
+    controllers.flatMap(({ api }) => api),
+    fingerprints,
+  );
 }

@@ -37,6 +37,7 @@ const catalogue = {
   caddy_refused: 'retryable',
   api_unreachable: 'retryable',
   api_denied: 'terminal',
+  too_many_requests: 'retryable',
   certificate_invalid: 'terminal',
   identity_revoked: 'terminal',
   mesh_unknown_service: 'terminal',

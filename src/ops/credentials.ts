@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/errors.ts';
 import type { Credential } from '#model/generated.ts';
 import type { PersonRole } from '#plan/access/access-roles.ts';
-import { credentialRules, type CredentialType, describeRoles, type Holder, includesRoles } from '#plan/access/credentials.ts';
+import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import type { Credentials } from '#store/credentials.ts';
 import type { OpContext } from './context.ts';
@@ -53,16 +53,8 @@ export async function createApiToken(
   for (const stack of stacks) checkStackName(stack);
   const roles = stacks.length === 0 ? [{ role }] : [...new Set(stacks)].map((stack) => ({ role, stack }));
   const { credentials, holder } = context.logins;
-  if (!manages(holder, roles))
-    throw new PhotonError(
-      'api_denied',
-      `this token needs the role ${role === 'admin' ? role : 'operator'} for the cluster, and you are ${describeRoles(holder.roles)}`,
-    );
-  // The new one would outlive the revocation of a stolen one.
-  if (holder.sources.some((source) => source.startsWith('token/')) && !manages(holder, [{ role: 'admin' }]))
-    throw new PhotonError('api_denied', 'only a token with the role admin may create tokens', {
-      next: 'Log in with a certificate or OIDC',
-    });
+  const refusal = tokenRefusal(holder, roles);
+  if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
   const id = context.random.hex(8);
   const fields = { id, user: `api-token/${id}`, roles, sources: [], created_by: holder.user, ...(name !== undefined && { name }) };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, lifetimeMs: ttlMs });
@@ -113,10 +105,6 @@ async function publicUrlOf(context: OpContext): Promise<string | undefined> {
   const host = found?.ok && found.kind === 'cluster' ? found.entry.record.dashboard_host : undefined;
   if (host === undefined) return undefined;
   return (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid') ? `https://${host}` : undefined;
-}
-
-function manages(holder: Holder, roles: readonly RoleBinding[]): boolean {
-  return includesRoles(holder.roles, [{ role: 'operator' }, ...roles]);
 }
 
 function isVisible({ user }: Credential, holder: Holder): boolean {

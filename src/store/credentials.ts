@@ -66,13 +66,15 @@ export class Credentials {
 
   /**
    * Only the result has the secret. `spent` changes the link or passkey of a login in the same transaction: it throws `api_denied` if another
-   * login was first. Throws `invalid_argument`, and `conflict` if there is no room.
+   * login was first. Throws `invalid_argument`, `too_many_requests`, and `conflict` if there is no room.
    */
   async create({ lifetimeMs, ...fields }: NewCredential, spent?: Write): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
     if (this.#created.fail(fields.user) === 'limited')
-      throw new PhotonError('conflict', `could not create the ${type}: you have logged in too often`, { next: 'Wait a minute' });
+      throw new PhotonError('too_many_requests', `could not create the ${type}: too many logins and new tokens in a short time`, {
+        next: 'Wait a minute',
+      });
     const secret = formatSecret({ type, id }, random.hex(32));
     const end = Math.min(clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs), parseTimestamp(rootEnd ?? '') ?? Infinity);
     const times = { created_at: timestamp(clock.now()), expires_at: timestamp(end) };

@@ -24,6 +24,7 @@ const statusByCode: Partial<Record<ErrorCode, number>> = {
   policy_refused: 403,
   not_found: 404,
   too_large: 413,
+  too_many_requests: 429,
   internal: 500,
   timeout: 504,
 };

@@ -422,7 +422,7 @@ test('a deployer that has used up its audit records changes nothing until time h
   const { acts, as, root } = await start(t);
   const restart = (role: RoleBinding) => ops.restartService(as(role), { service: 'shop-web' });
   while (acts.fail('eve') !== 'limited');
-  await assert.rejects(restart(ofShop('admin')), /too many changes/);
+  await assert.rejects(restart(ofShop('admin')), { code: 'too_many_requests', message: /too many changes/ });
   await restart({ role: 'operator' });
   await root.clock.advance(2000);
   await restart(ofShop('deployer'));

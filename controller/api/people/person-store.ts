@@ -141,7 +141,9 @@ class PersonStore implements StackView {
       const { current } = await this.#authorize(guards, writes.map(operationOf));
       const isStale = writes.some((write) => current.has(write.key) && !holds(guardOf(write), current.get(write.key)));
       if (!hasRole(this.#person, 'operator') && acts.some(() => this.#root.acts.fail(this.#person.name) === 'limited'))
-        throw new PhotonError('store_full', 'you have made too many changes in a short time', { next: 'Try again in a few minutes' });
+        throw new PhotonError('too_many_requests', 'you have made too many changes in a short time', {
+          next: 'Try again in a few minutes',
+        });
       const own = acts.map((act) => ({ ...act, actor: this.#person.name }));
       const outcome = isStale ? ({ status: 'conflict', current } as const) : await this.#root.audit.commit(group, own);
       return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;

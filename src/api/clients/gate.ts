@@ -26,6 +26,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   conflict: 409,
   already_exists: 409,
   too_large: 413,
+  too_many_requests: 429,
 };
 
 /** Authenticates the requests of one listener. Its checks of open requests run from construction until `close`. */

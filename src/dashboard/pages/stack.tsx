@@ -3,7 +3,7 @@ import { lazy, Suspense } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Loaded, Loading, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Empty, Failure, Loaded, Loading, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, ctl, Status } from '#dashboard/ui/text.tsx';
 import { type Call, securityOf } from './calls.ts';
@@ -18,7 +18,8 @@ export function Stack() {
   const { stack = '' } = useParams();
   const services = useOperation('listServices', { stack }, { watch: serviceKinds });
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
-  const problems = useOperation('listProblems', {}).data?.filter((one) => one.stack === stack) ?? [];
+  const { data: listed, error } = useOperation('listProblems', {});
+  const problems = listed?.filter((one) => one.stack === stack) ?? [];
   const all = withProblems(services.data, problems);
   const [worst] = byUrgency(all);
   return (
@@ -29,6 +30,7 @@ export function Stack() {
       summary={worst && `Stack of ${count(all.length, 'service')}`}
       actions={worst && <StackActions stack={stack} services={all} />}
     >
+      {error && <Failure error={error} />}
       {problems.length > 0 && <Problems problems={problems} />}
       <Loaded query={services}>
         {(found) =>

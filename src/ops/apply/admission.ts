@@ -7,6 +7,7 @@ import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { nextStep } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
+import { mostRecords } from '#plan/access/operations.ts';
 import { changeBeyondQuota } from '#plan/cluster/services/quotas.ts';
 
 interface Planned {
@@ -19,9 +20,6 @@ interface Planned {
 function changedOf(planned: readonly Planned[]): Planned[] {
   return planned.filter(({ before, record }) => !sameJson(before, record));
 }
-
-/** The checks compare records with each other, and each two services on a network have two policies. */
-const mostRecords = 5000;
 
 /** Throws `too_large` if a controller should not check so many records for one request. */
 export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {

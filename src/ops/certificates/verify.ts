@@ -2,9 +2,8 @@
 import { asPhotonError, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
-import { askForRoots } from '#api/find-root.ts';
+import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
-import { trustedRoots } from '#plan/security/ca-record.ts';
 import { isRefused } from '#plan/security/revocation.ts';
 import type { OpContext } from '#ops/context.ts';
 import { readCertificateRecords } from './inventory.ts';
@@ -45,16 +44,12 @@ export function verifyCertificate(
   });
 }
 
-/** Fetches the roots from a controller, and accepts only those whose fingerprints are in the store. */
 async function clusterRoots(context: OpContext, authorities: CertificateAuthorities | undefined): Promise<string> {
-  const trusted = authorities ? trustedRoots(authorities).map(({ fingerprint_sha256 }) => fingerprint_sha256) : [];
-  const controllers = (await listKind(context, 'controller')).flatMap(
-    (found) => (entryOf(found)?.record as Controller | undefined)?.api ?? [],
-  );
+  const controllers = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
   const next = 'Name the roots with --roots';
   if (controllers.length === 0)
     throw new PhotonError('not_found', `no running controller of cluster ${context.clusterId} can send the trusted roots`, { next });
-  return askForRoots(controllers, trusted).catch((thrown: unknown) => {
+  return askForTrustedRoots(controllers, authorities).catch((thrown: unknown) => {
     const { code, message, where } = asPhotonError(thrown);
     throw new PhotonError(code, message, { ...(where !== undefined && { where }), next });
   });

@@ -86,9 +86,10 @@ function lackOf(person: Person, needed: PersonRole, stack?: string): string | un
   if (hasRole(person, needed, stack)) return undefined;
   const where = stacksWith(person, 'viewer').length === 0 ? '' : stack === undefined ? ' for the cluster' : ` for the stack ${stack}`;
   const stacks = stack === undefined ? stacksWith(person, needed) : [];
-  const elsewhere =
-    stacks.length === 0 ? '' : `; you have it only for ${stacks.length === 1 ? 'the stack' : 'the stacks'} ${stacks.join(', ')}`;
-  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}${elsewhere}`;
+  const own = `${stacks.length === 1 ? 'the stack' : 'the stacks'} ${stacks.join(', ')}`;
+  if (stacks.length > 0)
+    return `this needs the role ${needed} for the cluster, and you have it only for ${own}; name a stack, as with --stack`;
+  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}`;
 }
 
 /** The stacks in which the person has at least this role. */

@@ -70,6 +70,22 @@ export function holderForPasskey(holder: Holder): Holder | undefined {
   return { ...holder, sources: holder.sources.filter((source) => !/^(session|passkey)\//.test(source)) };
 }
 
+/** Whether a person may create and end credentials with these roles. */
+export function manages(holder: Holder, roles: readonly RoleBinding[]): boolean {
+  return includesRoles(holder.roles, [{ role: 'operator' }, ...roles]);
+}
+
+/** Why a person may not create a token with these roles; undefined if the person may. */
+export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): string | undefined {
+  const needed = roles.some(({ role }) => role === 'admin') ? 'admin' : 'operator';
+  if (!manages(holder, roles)) return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
+  // The new one would outlive the revocation of a stolen one.
+  const isToken = holder.sources.some((source) => source.startsWith('token/'));
+  return isToken && !manages(holder, [{ role: 'admin' }])
+    ? 'only a token with the role admin may create tokens; log in with a certificate or OIDC'
+    : undefined;
+}
+
 export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs: number): boolean {
   return (parseTimestamp(expires_at) ?? 0) <= nowMs;
 }

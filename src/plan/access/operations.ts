@@ -173,3 +173,6 @@ export const operationRules = {
   listVolumes: { role: 'viewer', forStacks: true },
   showVolume: { role: 'viewer', forStacks: true },
 } as const satisfies Record<string, OperationRule>;
+
+/** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
+export const mostRecords = 5000;

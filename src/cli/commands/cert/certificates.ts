@@ -1,13 +1,12 @@
 // cert list|show|revoke|renew|root|verify: calls the operations on certificates, and prints their results.
 import { readFile } from 'node:fs/promises';
-import { askForRoots } from '#api/find-root.ts';
+import { askForTrustedRoots } from '#api/find-root.ts';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/generated.ts';
 import type { CertificateFilter } from '#ops/certificates/inventory.ts';
 import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
 import type { WarningEvent } from '#ops/stream.ts';
-import { trustedRoots } from '#plan/security/ca-record.ts';
 import type { InventoryEntry } from '#plan/security/certificate-inventory.ts';
 import type { Context } from '#cli/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
@@ -105,11 +104,7 @@ export async function root(context: Context): Promise<number> {
   const recordsOf = async <T>(kind: string): Promise<T[]> =>
     (await context.ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as T] : []));
   const [authorities, controllers] = await Promise.all([recordsOf<CertificateAuthorities>('ca'), recordsOf<Controller>('controller')]);
-  const fingerprints = authorities.flatMap((one) => trustedRoots(one)).map(({ fingerprint_sha256 }) => fingerprint_sha256);
-  const pem = await askForRoots(
-    controllers.flatMap(({ api }) => api),
-    fingerprints,
-  );
+  const pem = await askForTrustedRoots(controllers, authorities[0]);
   printResult(context, { roots_pem: pem }, () => context.terminal.out(pem));
   return exitCodes.done;
 }

@@ -50,7 +50,7 @@ export function Deploy() {
     <Page
       title="Deploy"
       summary="Deploy a compose file as a stack, or apply manifests. You see the difference first."
-      actions={isManifest && files[0] ? <Apply {...files[0]} /> : action}
+      actions={isManifest ? <Apply files={files} /> : action}
     >
       <div className="columns deploy">
         <div className="column">
@@ -84,16 +84,17 @@ export function Deploy() {
   );
 }
 
-function Apply({ path, text }: ComposeFile) {
+function Apply({ files }: { files: readonly ComposeFile[] }) {
+  const paths = files.map(({ path }) => path);
   const [, navigate] = useLocation();
   return (
     <Action
       label="Apply"
       look="primary"
-      title={`Apply ${path}`}
+      title={`Apply ${paths.join(', ')}`}
       operation="applyDocuments"
-      input={{ sources: [{ file: path, text }] }}
-      command={ctl('apply', '-f', path)}
+      input={{ sources: files.map(({ path, text }) => ({ file: path, text })) }}
+      command={ctl('apply', ...paths.flatMap((path) => ['-f', path]))}
       onDone={() => navigate('/')}
     />
   );

@@ -3,7 +3,7 @@ import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Events, serviceOf, ServiceStatus, withProblems } from '#dashboard/pages/subjects.tsx';
-import { Empty, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
+import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Logs } from './logs.tsx';
 import { Revisions } from './revisions.tsx';
@@ -25,7 +25,7 @@ export function Service() {
   const { name = '', tab } = useParams();
   const records = useRecords('service', name);
   const service = records.data?.find((one) => one.name === name);
-  const problems = useOperation('listProblems', {}).data ?? [];
+  const { data: problems = [], error } = useOperation('listProblems', {});
   const [state] = withProblems(useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data, problems);
   const offered = tabs.filter(({ isFor }) => !service || (isFor?.(service) ?? true));
   const Content = offered.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
@@ -38,6 +38,7 @@ export function Service() {
       summary={state && <span className="clipped">{state.image}</span>}
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
+      {error && <Failure error={error} />}
       <Why name={name} service={service} problem={problems.find((one) => serviceOf(one) === name)} />
       <Loaded query={records}>
         {() =>

@@ -206,6 +206,13 @@ export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_pr
  */
 export type Timestamp = string;
 /**
+ * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive`: `prepare`, then `commit` or `abort`. `outdate`: `mark` or `delete`.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "order_step".
+ */
+export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mark' | 'delete';
+/**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
  * @maxItems 32
@@ -281,6 +288,7 @@ export interface Records {
   NodeReport?: NodeReport;
   Node?: Node;
   OidcSettings?: OidcSettings;
+  OrderReport?: OrderReport;
   Quota?: Quota;
   RevokedCertificate?: RevokedCertificate;
   SecretValue?: SecretValue;
@@ -293,6 +301,7 @@ export interface Records {
   Service?: Service;
   StoreHistory?: StoreHistory;
   TlsReport?: TlsReport;
+  VolumeOrder?: VolumeOrder;
   Volume?: Volume;
   WaitingMachine?: WaitingMachine;
 }
@@ -3185,6 +3194,54 @@ export interface OidcSettings {
   }[];
 }
 /**
+ * What an agent reports about an order: key `reports/{node_id}/orders/{order_id}`. The controller copies it into the order, and deletes it after the order.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "OrderReport".
+ */
+export interface OrderReport {
+  node_id: NodeId;
+  order_id: DnsLabel;
+  status: OrderStatus;
+}
+/**
+ * How far the agent is with one step of an order.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "order_status".
+ */
+export interface OrderStatus {
+  step?: OrderStep;
+  /**
+   * `done` and `failed` are final for the step.
+   */
+  state: 'running' | 'done' | 'failed';
+  /**
+   * Why the step failed, or why the agent waits or retries.
+   */
+  problem?: string;
+  /**
+   * Progress, up to `total_bytes`.
+   */
+  bytes?: number;
+  /**
+   * The size of the data.
+   */
+  total_bytes?: number;
+  /**
+   * The current rate.
+   */
+  bytes_per_s?: number;
+  /**
+   * Number of the current pass of a copy, from 1.
+   */
+  pass?: number;
+  /**
+   * Seconds that the last pass and the comparison would take now.
+   */
+  expected_stop_s?: number;
+}
+/**
  * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -4107,6 +4164,122 @@ export interface TlsReport {
      */
     addresses?: Ip[];
   }[];
+}
+/**
+ * Work on volumes that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "VolumeOrder".
+ */
+export interface VolumeOrder {
+  node_id: NodeId;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  order_id: string;
+  /**
+   * The record whose planner wrote the order and deletes it, as `KIND/ID`.
+   */
+  owner: string;
+  /**
+   * What the agent does.
+   */
+  task: 'send' | 'receive' | 'outdate';
+  step?: OrderStep;
+  /**
+   * The volumes, each once.
+   *
+   * @maxItems 256
+   *
+   * Items: One volume.
+   */
+  volumes: {
+    /**
+     * Name or path, as in the Volume record.
+     */
+    source: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    service: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    pool?: string;
+  }[];
+  /**
+   * For `send` and `receive`: the other node.
+   */
+  peer?: {
+    node_id: NodeId;
+    ip: Ip;
+    api_port: Port;
+  };
+  /**
+   * For `send`: the limit of the bandwidth while the services run.
+   */
+  max_bytes_per_s?: number;
+  /**
+   * For `receive`: the `total_bytes` of the sender.
+   */
+  needed_bytes?: number;
+  /**
+   * For `receive`: the images to pull.
+   *
+   * @maxItems 64
+   *
+   * Items: The image of one service.
+   */
+  images?: {
+    service: DnsLabel;
+    /**
+     * As `run.image`.
+     */
+    image: string;
+    /**
+     * Repository digest to run, if one is recorded.
+     */
+    image_digest?: string;
+  }[];
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  marked_by?: string;
+  status?: OrderStatus1;
+}
+/**
+ * How far the agent is with one step of an order.
+ */
+export interface OrderStatus1 {
+  step?: OrderStep;
+  /**
+   * `done` and `failed` are final for the step.
+   */
+  state: 'running' | 'done' | 'failed';
+  /**
+   * Why the step failed, or why the agent waits or retries.
+   */
+  problem?: string;
+  /**
+   * Progress, up to `total_bytes`.
+   */
+  bytes?: number;
+  /**
+   * The size of the data.
+   */
+  total_bytes?: number;
+  /**
+   * The current rate.
+   */
+  bytes_per_s?: number;
+  /**
+   * Number of the current pass of a copy, from 1.
+   */
+  pass?: number;
+  /**
+   * Seconds that the last pass and the comparison would take now.
+   */
+  expected_stop_s?: number;
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. If you copy the data to another node, write that node into the record.

@@ -32,6 +32,8 @@ export interface RecordByKind {
   'job-output': t.JobOutput;
   controller: t.Controller;
   volume: t.Volume;
+  'volume-order': t.VolumeOrder;
+  'order-report': t.OrderReport;
   credential: t.Credential;
   oidc: t.OidcSettings;
   'join-token': t.JoinToken;
@@ -105,6 +107,20 @@ export const kinds = {
     schema: 'assignment',
     path: 'assignments/{node_id}/{service}/{instance_id}',
     aliases: ['assignments'],
+    operator: false,
+  },
+  'volume-order': {
+    title: 'VolumeOrder',
+    schema: 'volume-order',
+    path: 'orders/{node_id}/{order_id}',
+    aliases: ['orders'],
+    operator: false,
+  },
+  'order-report': {
+    title: 'OrderReport',
+    schema: 'order-report',
+    path: 'reports/{node_id}/orders/{order_id}',
+    aliases: [],
     operator: false,
   },
   ingress: { title: 'IngressTable', schema: 'ingress-table', path: 'ingress/{node_id}', aliases: ['ingresstable'], operator: false },

@@ -1,5 +1,6 @@
 // Defines the table columns of each kind.
 import { calledName } from '#model/address.ts';
+import { statusOfStep } from '#model/orders.ts';
 import {
   appAddrOf,
   calledProtocolOf,
@@ -358,6 +359,19 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
   'call-target': [
     { name: 'SERVICE', cell: (r) => r.service },
     { name: 'PROTOCOL', cell: (r) => r.spec?.protocol ?? '' },
+  ],
+  'volume-order': [
+    { name: 'NODE', cell: (r) => r.node_id },
+    { name: 'ORDER', cell: (r) => r.order_id },
+    { name: 'TASK', cell: (r) => r.task },
+    { name: 'STEP', cell: (r) => r.step ?? '' },
+    { name: 'STATE', cell: (r) => statusOfStep(r)?.state ?? '' },
+    { name: 'PROBLEM', cell: (r) => statusOfStep(r)?.problem ?? '' },
+  ],
+  'order-report': [
+    { name: 'NODE', cell: (r) => r.node_id },
+    { name: 'ORDER', cell: (r) => r.order_id },
+    { name: 'STATE', cell: (r) => r.status.state },
   ],
   'tls-report': [
     { name: 'NODE', cell: (r) => r.node_id },

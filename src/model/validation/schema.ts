@@ -42,6 +42,8 @@ import service from '#schemas/service.json' with { type: 'json' };
 import storeHistory from '#schemas/store-history.json' with { type: 'json' };
 import tlsReport from '#schemas/tls-report.json' with { type: 'json' };
 import volume from '#schemas/volume.json' with { type: 'json' };
+import volumeOrder from '#schemas/volume-order.json' with { type: 'json' };
+import orderReport from '#schemas/order-report.json' with { type: 'json' };
 import waitingMachine from '#schemas/waiting-machine.json' with { type: 'json' };
 import { type Kind, kinds } from '#model/kinds.ts';
 import * as validators from './validators.ts';
@@ -106,6 +108,8 @@ const files: Record<SchemaFile, unknown> = {
   'seen-calls': seenCalls,
   'call-target': callTarget,
   'tls-report': tlsReport,
+  'volume-order': volumeOrder,
+  'order-report': orderReport,
   'service-address': serviceAddress,
   'service-instance': serviceInstance,
   'service-revision': serviceRevision,

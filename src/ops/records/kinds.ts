@@ -47,7 +47,8 @@ export function isOperatorKind(kind: Kind): boolean {
 
 /** The program that writes records of a kind, for messages. */
 export function writerOf(kind: Kind): string {
-  if (['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report'].includes(kind)) return 'the agent';
+  if (['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind))
+    return 'the agent';
   if (kind === 'alert-channel') return 'photoncloud-ctl alert add';
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }

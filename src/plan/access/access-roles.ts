@@ -80,6 +80,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
           name: `${ownRolePrefix(clusterId)}${client.name}`,
           rights: [
             read(prefixOf(clusterId, 'assignment', client.name)),
+            read(prefixOf(clusterId, 'volume-order', client.name)),
             read(keyOf(clusterId, 'ingress', client.name)),
             read(keyOf(clusterId, 'node', client.name)),
             ...[reportsPrefix(clusterId, client.name), keyOf(clusterId, 'liveness', client.name)].map(client.isSuspended ? read : write),

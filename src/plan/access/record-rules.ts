@@ -76,6 +76,12 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       after || !scope.hasService(before?.service) ? 'an instance names an address, which needs the role for the cluster' : undefined,
   },
   assignment: { ...ofInstance, redact: redactAssignment },
+  'volume-order': {
+    isSeen: (scope, shown) => {
+      const volumes: unknown = shown.fields()?.['volumes'];
+      return Array.isArray(volumes) && volumes.length > 0 && volumes.every((one) => scope.hasService(one?.service));
+    },
+  },
   grant: ofService,
   'service-status': ofService,
   'call-target': ofService,
@@ -105,6 +111,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toRead: 'none', toWrite: 'none' },
   oidc: { toWrite: 'admin' },
   'node-report': ofCluster,
+  'order-report': ofCluster,
   'alert-channel': ofCluster,
   'alert-state': ofCluster,
   'join-token': ofCluster,

@@ -27,6 +27,7 @@ const partOfKind: Partial<Record<Kind, SharePart>> = {
   liveness: 'liveness',
   'node-report': 'states',
   'instance-report': 'states',
+  'order-report': 'states',
   'job-output': 'output',
 };
 

@@ -1,11 +1,12 @@
 // Leaves out the parts of a report that are too large. Pure.
 // Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with each small change,
 // and all sidecars read the instances.
-import type { InstanceReport, NodeReport } from '#model/generated.ts';
+import type { InstanceReport, NodeReport, OrderReport } from '#model/generated.ts';
+import type { OrderStatus } from '#model/orders.ts';
 import { observedPart } from '#plan/shared/observed-instance.ts';
 
 /** As JSON. */
-const mostBytes = { capacity: 256, policy: 16_384, conditions: 16_384, details: 8192 };
+const mostBytes = { capacity: 256, policy: 16_384, conditions: 16_384, details: 8192, order: 16_384 };
 
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
 
@@ -26,4 +27,9 @@ export function boundedNodeReport({ capacity, conditions, policy, ...rest }: Nod
 export function boundedInstanceReport(report: InstanceReport): InstanceReport {
   const { reason_details: details, ...rest } = observedPart(report);
   return { ...rest, ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }), reported_at: report.reported_at };
+}
+
+/** Undefined if the report is too large. */
+export function boundedOrderStatus({ status }: OrderReport): OrderStatus | undefined {
+  return sizeOf(status) <= mostBytes.order ? status : undefined;
 }

@@ -2,11 +2,12 @@
 // Guarantees: no report of a node changes a record of another node, or of an instance that is not assigned to the node. Reports count only
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
 import type { Entry } from '#model/entry.ts';
-import type { Node, NodeReport, ServiceInstance } from '#model/generated.ts';
+import type { Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/generated.ts';
 import { reportedDataWrites } from '#plan/volumes/placement.ts';
 import { withVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/json.ts';
 import { keyOf } from '#model/keys.ts';
+import { statusOfStep } from '#model/orders.ts';
 import { parseTimestamp } from '#model/time.ts';
 import type { ClusterAction } from '#plan/cluster/state/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/cluster/state/snapshot.ts';
@@ -38,6 +39,7 @@ export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, fa
     actions.push(...copyNode(tables, node, confirmed, { verdict, nowMs: facts.nowMs }));
     for (const place of reports.instances.values())
       actions.push(...copyInstance(tables, id, place, { node: confirmed, nowMs: facts.nowMs }));
+    actions.push(...copyOrders(tables, id, reports));
   }
   return { actions, connect };
 }
@@ -85,6 +87,16 @@ function copyInstance(
   return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
 }
 
+/** A report about another step is not copied, and none after the end of the step: the planner may have acted on that. */
+function copyOrders({ orders }: ClusterTables, nodeId: string, reports: NodeReports): ClusterAction[] {
+  return [...reports.orders.values()].flatMap(({ orderId, status }) => {
+    const entry = orders.get(nodeId)?.get(orderId);
+    if (!entry || !status || status.step !== entry.record.step || sameJson(status, entry.record.status)) return [];
+    const isOver = (statusOfStep(entry.record)?.state ?? 'running') !== 'running';
+    return isOver ? [] : [copied(entry.key, { ...entry.record, status }, entry.modRevision)];
+  });
+}
+
 /** The record with the heartbeat, if it changed or its own heartbeat is old. */
 function withHeartbeat<R extends Node | ServiceInstance>(before: R, after: R, heartbeat: string): R {
   const isOld = Math.abs(timeOf(heartbeat) - timeOf(before.last_heartbeat)) >= heartbeatEveryMs;
@@ -95,12 +107,12 @@ function timeOf(text = ''): number {
   return parseTimestamp(text) ?? 0;
 }
 
-function copied(key: string, record: Node | ServiceInstance, expect: number): ClusterAction {
+function copied(key: string, record: Node | ServiceInstance | VolumeOrder, expect: number): ClusterAction {
   return { kind: 'report_copy', key, reason: 'its agent reported it', writes: [{ key, record, expect }], guards: [] };
 }
 
-/** Deletes reports of a deleted node, of instances without an assignment, and the output of deleted runs. */
-function obsolete(tables: ClusterTables, nodeId: string, { instances, node, others, outputs }: NodeReports): ClusterAction[] {
+/** Deletes reports of a deleted node, of instances without an assignment, of deleted orders, and the output of deleted runs. */
+function obsolete(tables: ClusterTables, nodeId: string, { instances, node, orders, others, outputs }: NodeReports): ClusterAction[] {
   const { assignments, clusterId, invalid, jobRuns, nodes } = tables;
   const actions: ClusterAction[] = [];
   const forget = (key: string, expect: number, reason: string): void => {
@@ -113,6 +125,10 @@ function obsolete(tables: ClusterTables, nodeId: string, { instances, node, othe
     const assignment = keyOf(clusterId, 'assignment', nodeId, service, instanceId);
     if (isDeleted || (!assignments.get(service)?.has(assignment) && !invalid.has(assignment)))
       forget(key, modRevision, 'the instance is not assigned to the node');
+  }
+  for (const [key, { modRevision, orderId }] of orders) {
+    const isKept = tables.orders.get(nodeId)?.has(orderId) || invalid.has(keyOf(clusterId, 'volume-order', nodeId, orderId));
+    if (isDeleted || !isKept) forget(key, modRevision, 'its order is deleted');
   }
   for (const { key, modRevision, runId, service } of outputs.values()) {
     const isKept = jobRuns.get(service)?.has(runId) || invalid.has(keyOf(clusterId, 'job-run', service, runId));

@@ -6,7 +6,7 @@ import type { Action } from '#plan/shared/plan.ts';
 /** Every kind of action, with a description for the operator. A plan has its actions in this order. */
 export const clusterActionKinds = {
   target_write: 'write or delete what sidecars read of a service',
-  report_copy: 'copy what an agent reports into the record of its node or instance',
+  report_copy: 'copy what an agent reports into the record of its node, instance or order',
   node_move: 'give a node the new address that its agent reports',
   report_delete: 'delete a report about something that no longer exists',
   cluster_uid: 'give the cluster its uid',

@@ -9,7 +9,7 @@ import { isReportedKind, parseKey } from '#model/keys.ts';
 import { type Kind, kinds } from '#model/kinds.ts';
 import { secretKey } from '#model/secrets.ts';
 import type { ChosenLogin } from '#plan/secrets/logins.ts';
-import { boundedInstanceReport, boundedNodeReport } from '#plan/cluster/reports/bounds.ts';
+import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from '#plan/cluster/reports/bounds.ts';
 
 /** Records by the names in their keys. Tables for the parts of services are nested, by service first. */
 export interface ClusterTables {
@@ -45,6 +45,8 @@ export interface ClusterTables {
   readonly revoked: Map<string, Entry<t.RevokedCertificate>>;
   /** service → slot. */
   readonly volumes: Map<string, Map<string, Entry<t.Volume>>>;
+  /** node → order id. */
+  readonly orders: Map<string, Map<string, Entry<t.VolumeOrder>>>;
   /** Virtual addresses of services. */
   readonly addresses: Map<string, Entry<t.ServiceAddress>>;
   readonly policies: Map<string, Entry<t.MTLSPolicy>>;
@@ -71,6 +73,8 @@ export interface NodeReports {
   readonly instances: Map<string, InstanceReportPlace>;
   /** By key. */
   readonly outputs: Map<string, JobOutputPlace>;
+  /** By key. `status` is undefined if the report is invalid or too large. */
+  readonly orders: Map<string, { orderId: string; modRevision: number; status: t.VolumeOrder['status'] }>;
   /** Key → mod_revision of the reports that the controller only deletes. */
   readonly others: Map<string, number>;
 }
@@ -183,6 +187,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     nodeBindings: new Map(),
     revoked: new Map(),
     volumes: new Map(),
+    orders: new Map(),
     addresses: new Map(),
     policies: new Map(),
     reports: new Map(),
@@ -288,17 +293,20 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       tables.controllers.set(parsed.entry.record.controller_id, parsed.entry);
       return;
     default:
-      putCertificate(tables, parsed);
+      putOther(tables, parsed);
   }
 }
 
-function putCertificate(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
+function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
   switch (parsed.kind) {
     case 'service-certificate':
       tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
       return;
     case 'issued-certificate':
       nest(tables.issued, parsed.ids['service'] ?? '', parsed.entry.record.node_id, parsed.entry);
+      return;
+    case 'volume-order':
+      nest(tables.orders, parsed.entry.record.node_id, parsed.entry.record.order_id, parsed.entry);
       return;
     case 'node-certificate':
       tables.nodeBindings.set(parsed.ids['node_id'] ?? '', parsed.entry);
@@ -325,6 +333,7 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
     node: undefined,
     instances: new Map(),
     outputs: new Map(),
+    orders: new Map(),
     others: new Map(),
   };
   tables.reports.set(nodeId, reports);
@@ -332,7 +341,10 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
     reports.node =
       parsed.ok && parsed.kind === 'node-report' ? { ...parsed.entry, record: boundedNodeReport(parsed.entry.record) } : undefined;
   else if (kind === 'job-output') reports.outputs.set(key, { key, service, runId, modRevision });
-  else if (kind !== 'instance-report') reports.others.set(key, modRevision);
+  else if (kind === 'order-report') {
+    const status = parsed.ok && parsed.kind === 'order-report' ? boundedOrderStatus(parsed.entry.record) : undefined;
+    reports.orders.set(key, { orderId: ids['order_id'] ?? '', modRevision, status });
+  } else if (kind !== 'instance-report') reports.others.set(key, modRevision);
   else {
     const record = parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
     reports.instances.set(key, { service, instanceId, modRevision, record });
@@ -345,8 +357,10 @@ function removeReport(tables: ClusterTables, key: string, kind: Kind, nodeId: st
   if (kind === 'node-report') reports.node = undefined;
   reports.instances.delete(key);
   reports.outputs.delete(key);
+  reports.orders.delete(key);
   reports.others.delete(key);
-  if (!reports.node && reports.instances.size + reports.outputs.size + reports.others.size === 0) tables.reports.delete(nodeId);
+  if (!reports.node && reports.instances.size + reports.outputs.size + reports.orders.size + reports.others.size === 0)
+    tables.reports.delete(nodeId);
 }
 
 /** Removes the record under a key. */
@@ -369,6 +383,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'call-target') tables.targets.delete(service);
   else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
   else if (kind === 'assignment') unnest(tables.assignments, service, key);
+  else if (kind === 'volume-order') unnest(tables.orders, node, ids['order_id'] ?? '');
   else if (kind === 'ingress') tables.ingress.delete(node);
   else if (kind === 'service-certificate') tables.bindings.delete(service);
   else if (kind === 'issued-certificate') unnest(tables.issued, service, node);

@@ -284,6 +284,7 @@ export interface Records {
   JoinToken?: JoinToken;
   Liveness?: Liveness;
   MasterKeys?: MasterKeys;
+  Move?: Move;
   MTLSPolicy?: MTLSPolicy;
   NodeReport?: NodeReport;
   Node?: Node;
@@ -2691,6 +2692,114 @@ export interface MasterKeys {
   retired?: MasterKeyId[];
 }
 /**
+ * A move of the data of a slot, and of all that shares it, to another node: key `moves/{service}/{move_id}`. Created by the operator (`volume move`) or, for a drain, by the controller, which then updates it; the operator sets `desired`. The controller deletes it a day after its end.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Move".
+ */
+export interface Move {
+  service: DnsLabel;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  move_id: string;
+  /**
+   * Slot of the service.
+   */
+  slot: number;
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  from?: string;
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  to: string;
+  /**
+   * What started the move.
+   */
+  trigger: 'operator' | 'drain';
+  options?: MoveOptions;
+  /**
+   * When the move was requested.
+   */
+  created_at: string;
+  /**
+   * State that the operator wants. After the switch, a move can't be cancelled.
+   */
+  desired?: 'moved' | 'cancelled';
+  /**
+   * Progress. preparing: the target checks its space and pulls the images. copying: the services still run. finishing: the last pass and the comparison. starting: the volume records are switched. After failed and cancelled, the data is where it was.
+   */
+  phase?: 'pending' | 'preparing' | 'copying' | 'stopping' | 'finishing' | 'starting' | 'done' | 'failed' | 'cancelled';
+  /**
+   * The slots that stop for the move.
+   *
+   * @maxItems 1000
+   *
+   * Items: One slot.
+   */
+  slots?: {
+    service: DnsLabel;
+    /**
+     * Slot of the service.
+     */
+    slot: number;
+  }[];
+  /**
+   * Names or paths of the volumes that move.
+   *
+   * @maxItems 256
+   *
+   * Items: Name or path.
+   */
+  volumes?: string[];
+  /**
+   * Size of the volumes at the switch.
+   */
+  bytes?: number;
+  /**
+   * When the services began to stop.
+   */
+  stopped_at?: string;
+  /**
+   * When the volume records were switched.
+   */
+  switched_at?: string;
+  /**
+   * When the services were ready again.
+   */
+  ready_at?: string;
+  /**
+   * When it was done, failed or was cancelled.
+   */
+  ended_at?: string;
+  /**
+   * Why it failed or was cancelled.
+   */
+  problem?: string;
+}
+/**
+ * How data moves.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "move_options".
+ */
+export interface MoveOptions {
+  /**
+   * Also move directories of the machine, and volumes that the cluster did not create.
+   */
+  with_paths?: boolean;
+  /**
+   * Limit of the bandwidth while the services run.
+   */
+  max_bytes_per_s?: number;
+  /**
+   * Delete the outdated copy this long after the move. By default it stays.
+   */
+  delete_after_s?: number;
+}
+/**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2996,6 +3105,11 @@ export interface Node {
    */
   intent?: 'active' | 'cordoned' | 'draining';
   /**
+   * A drain moves no data: instances with data stay.
+   */
+  leave_data?: boolean;
+  move_options?: MoveOptions1;
+  /**
    * An IPv4 or IPv6 address, without port or zone.
    */
   joined_from?: string;
@@ -3070,6 +3184,23 @@ export interface Node {
    * @maxItems 64
    */
   conditions?: Condition[];
+}
+/**
+ * How data moves.
+ */
+export interface MoveOptions1 {
+  /**
+   * Also move directories of the machine, and volumes that the cluster did not create.
+   */
+  with_paths?: boolean;
+  /**
+   * Limit of the bandwidth while the services run.
+   */
+  max_bytes_per_s?: number;
+  /**
+   * Delete the outdated copy this long after the move. By default it stays.
+   */
+  delete_after_s?: number;
 }
 /**
  * What the node's own configuration allows, as its agent reports it; absent: everything.
@@ -3478,6 +3609,10 @@ export interface ServiceInstance {
    * State that the controller wants.
    */
   desired?: 'running' | 'draining' | 'stopped';
+  /**
+   * The controller stopped it for work on its data. Its record keeps its place, also on a cordoned node, until its successor starts.
+   */
+  held?: boolean;
   /**
    * Written by the operator for a managed service; counts towards its replicas and stays on its node.
    */

@@ -28,6 +28,7 @@ export interface RecordByKind {
   ca: t.CertificateAuthorities;
   revision: t.ServiceRevision;
   event: t.Event;
+  move: t.Move;
   'job-run': t.JobRun;
   'job-output': t.JobOutput;
   controller: t.Controller;
@@ -177,6 +178,7 @@ export const kinds = {
     operator: false,
   },
   event: { title: 'Event', schema: 'event', path: 'events/{kind}/{id}/{reason}', aliases: ['events'], operator: false },
+  move: { title: 'Move', schema: 'move', path: 'moves/{service}/{move_id}', aliases: ['moves'], operator: false },
   'job-run': {
     title: 'JobRun',
     schema: 'job-run',

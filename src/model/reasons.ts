@@ -9,6 +9,7 @@ import { eventReasons } from './reasons/event.ts';
 import { failureReasons } from './reasons/failure.ts';
 import { instanceReasons } from './reasons/instance.ts';
 import { jobReasons } from './reasons/job.ts';
+import { moveReasons } from './reasons/move.ts';
 import { nodeReasons } from './reasons/node.ts';
 import { observedReasons } from './reasons/observed.ts';
 import { placementReasons } from './reasons/placement.ts';
@@ -26,6 +27,7 @@ const reasons = {
   ...nodeReasons,
   ...serviceReasons,
   ...placementReasons,
+  ...moveReasons,
   ...instanceReasons,
   ...jobReasons,
 } as const;

@@ -304,6 +304,13 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     { name: 'NAME', cell: (r) => r.name },
     { name: 'OPEN', cell: (r) => String(r.open.length) },
   ],
+  move: [
+    { name: 'SERVICE', cell: (r) => r.service },
+    { name: 'ID', cell: (r) => r.move_id },
+    { name: 'FROM', cell: (r) => r.from ?? '' },
+    { name: 'TO', cell: (r) => r.to },
+    { name: 'PHASE', cell: (r) => r.phase ?? 'pending' },
+  ],
   'master-keys': [
     { name: 'CURRENT', cell: (r) => r.current },
     { name: 'KEPT', cell: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk') },

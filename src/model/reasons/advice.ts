@@ -124,6 +124,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
     `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
   data_unreported: (_, { volume }) =>
     `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
+  held_for_move: 'nothing: it starts when the move has ended. To see its progress: photoncloud-ctl volume moves',
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',

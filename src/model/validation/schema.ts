@@ -25,6 +25,7 @@ import jobOutput from '#schemas/job-output.json' with { type: 'json' };
 import jobRun from '#schemas/job-run.json' with { type: 'json' };
 import joinToken from '#schemas/join-token.json' with { type: 'json' };
 import liveness from '#schemas/liveness.json' with { type: 'json' };
+import move from '#schemas/move.json' with { type: 'json' };
 import mtlsPolicy from '#schemas/mtls-policy.json' with { type: 'json' };
 import node from '#schemas/node.json' with { type: 'json' };
 import nodeReport from '#schemas/node-report.json' with { type: 'json' };
@@ -95,6 +96,7 @@ const files: Record<SchemaFile, unknown> = {
   'job-run': jobRun,
   'join-token': joinToken,
   liveness,
+  move,
   'mtls-policy': mtlsPolicy,
   node,
   'node-report': nodeReport,

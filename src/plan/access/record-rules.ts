@@ -82,6 +82,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       return Array.isArray(volumes) && volumes.length > 0 && volumes.every((one) => scope.hasService(one?.service));
     },
   },
+  move: { ...ofService, redact: redactMove },
   grant: ofService,
   'service-status': ofService,
   'call-target': ofService,
@@ -145,6 +146,15 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     ...(streams && { streams: Object.fromEntries(Object.entries(streams).filter(([, service]) => scope.hasService(service))) }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
     ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),
+  };
+}
+
+function redactMove(scope: StackScope, move: t.Move): t.Move {
+  const { slots, volumes } = move;
+  return {
+    ...move,
+    ...(slots && { slots: slots.filter(isOwn(scope)) }),
+    ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
   };
 }
 

@@ -23,6 +23,7 @@ import type { PlanCache } from './plan-cache.ts';
 import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
 import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from './services/unmanaged.ts';
+import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -86,7 +87,7 @@ function serviceNames(context: PlanContext): string[] {
 
 function planService(context: PlanContext, ingress: IngressPlan, name: string): void {
   const dependsOnOthers = ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
-  if (!dependsOnOthers && context.cache?.isServiceSettled(context.snapshot.tables, name)) return;
+  if (!dependsOnOthers && !hasHeldInstance(context, name) && context.cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
   const before = actions.length + blocked.length;
   // The next plan does the rest, so that no two actions write the same instance.

@@ -9,6 +9,7 @@ import type { Explained } from '#model/reasons.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/actions.ts';
 import { ClusterUsage } from './placement/cluster-usage.ts';
 import type { Fleet } from './placement/node-usage.ts';
+import { type Hold, holdsOf } from '#plan/volumes/holds.ts';
 import { SharedVolumes } from '#plan/volumes/shared.ts';
 import { indexInvalid, type InvalidIndex } from './state/invalid-records.ts';
 import { type NodeView, type NodeViews, viewNodes } from './nodes/node-health.ts';
@@ -32,6 +33,7 @@ export interface PlanContext {
   unaddressed: ReadonlyMap<string, Explained>;
   reserved: Reserved;
   quotas: StackQuotas;
+  holds: readonly Hold[];
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
   /** The other services that `run.join` connects with this one. */
@@ -62,6 +64,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     unaddressed: findUnaddressed(snapshot),
     reserved: reservedIn(snapshot.tables),
     quotas: new StackQuotas(snapshot.tables),
+    holds: holdsOf(snapshot.tables),
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
     joinedWith: (service) => groups.get(service) ?? [],

@@ -92,6 +92,7 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
   'issued-certificate': 'service',
   volume: 'service',
   grant: 'service',
+  move: 'service',
   instance: 'instance',
   assignment: 'instance',
   'job-run': 'job-run',

@@ -11,6 +11,7 @@ import type { NodeUse } from '#plan/cluster/placement/node-usage.ts';
 import { requestOf } from '#plan/cluster/placement/request.ts';
 import { type Placement, Placer } from '#plan/cluster/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import {
   type InstanceSpec,
@@ -79,7 +80,9 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
   const subject = { service: service.name, slot: task.index, run: from.spec.run };
   const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
   const homeless = whyNoNodeForData(home);
-  const placed = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
+  const found = homeless ? { ok: false as const, reason: homeless } : place(pass, task, from, home);
+  const hold = found.ok ? holdOn(context, { ...subject, node_id: found.use.view.id, job: true }) : undefined;
+  const placed = hold ? { ok: false as const, reason: hold.reason } : found;
   if (!placed.ok) {
     if (placed.reason) {
       const reason = { ...placed.reason, details: { ...placed.reason.details, task: task.index } };

@@ -33,6 +33,8 @@ export interface ClusterTables {
   readonly ingress: Map<string, Entry<t.IngressTable>>;
   /** service → revision. */
   readonly revisions: Map<string, Map<string, Entry<t.ServiceRevision>>>;
+  /** By key. */
+  readonly moves: Map<string, Entry<t.Move>>;
   /** job → run. */
   readonly jobRuns: Map<string, Map<string, Entry<t.JobRun>>>;
   /** service → binding of its certificates. */
@@ -181,6 +183,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     assignments: new Map(),
     ingress: new Map(),
     revisions: new Map(),
+    moves: new Map(),
     jobRuns: new Map(),
     bindings: new Map(),
     issued: new Map(),
@@ -282,6 +285,9 @@ function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       return;
     case 'policy':
       tables.policies.set(parsed.entry.record.policy_id, parsed.entry);
+      return;
+    case 'move':
+      tables.moves.set(parsed.entry.key, parsed.entry);
       return;
     case 'master-keys':
       tables.masterKeys = parsed.entry;
@@ -392,6 +398,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   else if (kind === 'master-keys') tables.masterKeys = undefined;
   else if (kind === 'ca') tables.authorities = undefined;
   else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
+  else if (kind === 'move') tables.moves.delete(key);
   else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');
   else if (kind === 'revision') unnest(tables.revisions, service, ids['revision'] ?? '');
   else if (kind === 'volume') unnest(tables.volumes, service, ids['slot'] ?? '');

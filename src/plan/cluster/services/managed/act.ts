@@ -6,9 +6,10 @@ import { spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/cluster/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/cluster/services/ending.ts';
 import type { InstanceView } from '#plan/cluster/services/instances.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
-import { hasRoom, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
+import { hasRoom, keepPlace, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
@@ -29,7 +30,24 @@ const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
 /** Plans the next action of each slot. Surplus slots first release their place. */
 export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
   for (const { number, state } of slots) if (state === 'surplus') pass.managed.placer().dropSlot(number);
-  for (const slot of inOrder(pass, slots)) actions[slot.state](pass, slot);
+  for (const slot of inOrder(pass, slots)) if (!keepStopped(pass, slot)) actions[slot.state](pass, slot);
+}
+
+/** Whether a slot is held. If so, its instances end whatever the budget: the owner of the hold has chosen the time. */
+function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
+  const { context, service } = pass.managed;
+  if (context.holds.length === 0) return false;
+  const assignments = occupants.flatMap(({ view }) => view.assignment?.record ?? []);
+  const [hold] = [{ service: service.name, slot: number }, ...assignments].flatMap((user) => holdOn(context, user) ?? []);
+  if (!hold) return false;
+  for (const { view } of occupants.filter((one) => !one.view.unreported)) {
+    spendStop(pass.budget, view);
+    endInstance(context, { ...view, record: { ...view.record, held: true } }, hold.reason.message, drainOf(service));
+  }
+  if (state === 'surplus') return true;
+  keepPlace(pass, number);
+  pass.blocked.push({ slot: number, ...hold.reason });
+  return true;
 }
 
 /** With a surge, slots whose successors may find no room come last: the replacement of other slots frees room for them. */

@@ -45,6 +45,8 @@ export function classifySlots(managed: ManagedService, orphans: readonly Entry<A
   const found = new Map<number, Candidate>();
   const blocked: BlockedSlot[] = [];
   for (const view of parts.instances) {
+    // A lower slot without an instance must not take the place of a held one: it has other data.
+    if (view.record.held && view.record.slot !== undefined) candidate(found, view.record.slot);
     if (view.record.slot === undefined || (view.isEnding && !view.staysAsIs) || view.gone) continue;
     const { blocked: reason, cause, state } = classifyInstance(managed, view);
     if (reason) blocked.push(reason);

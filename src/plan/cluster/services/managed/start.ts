@@ -12,6 +12,7 @@ import { type NodeUse, withoutAssignments } from '#plan/cluster/placement/node-u
 import { Placer } from '#plan/cluster/placement/placer.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
+import { holdOn } from '#plan/volumes/holds.ts';
 import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -45,16 +46,25 @@ export function start(pass: Pass, slot: number, reason: string): void {
   const { managed } = pass;
   const previous = previousOf(managed, slot);
   if (previous.pinned?.gone) pass.deletedBySuccessor.add(previous.pinned);
+  keepPlace(pass, slot);
   if (waitsForBudget(pass) || waitsForDependency(pass, slot)) return;
   const home = homeFor(managed, slot);
   if (lacksRecord(pass, slot, home) || waitsForPrevious(pass, slot, previous)) return;
   const place = findPlace(pass, slot, previous, home);
   if (!place) return;
+  const { run } = managed.decision.target.spec;
+  const hold = holdOn(managed.context, { service: managed.service.name, slot, run, node_id: place.use.view.id });
+  if (hold) return void pass.blocked.push({ slot, ...hold.reason });
   managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
   managed.context.quotas.add({ service: managed.service, slot, resources: managed.decision.target.spec.resources });
   pass.budget.starts--;
   for (const view of previous.gone) pass.deletedBySuccessor.add(view);
   create(managed, slot, place, previous, reason);
+}
+
+/** Keeps the records of instances that a hold has stopped, and so their room on the node, for their successor. */
+export function keepPlace({ deletedBySuccessor, managed }: Pass, slot: number): void {
+  for (const view of previousOf(managed, slot).gone) if (view.record.held && view.node.health === 'alive') deletedBySuccessor.add(view);
 }
 
 function previousOf({ parts }: ManagedService, slot: number): Previous {
@@ -212,11 +222,14 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
   return placed.ok ? placed.use : undefined;
 }
 
-/** An app such as Redis may write its first data when a drain stops it. It then returns to its node, where data would have kept it running. */
+/**
+ * A slot returns to a cordoned or draining node where it would have kept running: after a hold, and if its app wrote its first data when
+ * the drain stopped it, as Redis does.
+ */
 function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
   const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
-  const hasBound = ({ entry, node }: InstanceView): boolean => node.id === tie?.node && entry.createRevision < boundAt;
-  if (!tie || !gone.some((view) => hasBound(view) && view.record.written_volumes && view.node.intent !== 'active')) return undefined;
+  const returns = ({ entry, record }: InstanceView): boolean => record.held ?? (!!record.written_volumes && entry.createRevision < boundAt);
+  if (!tie || !gone.some((view) => view.node.id === tie.node && view.node.intent !== 'active' && returns(view))) return undefined;
   const request = { ...requestFor(managed, slot, { boundTo: tie.node }), ignoresIntent: true };
   const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);
   return placed.ok ? placed.use : undefined;

@@ -1,0 +1,78 @@
+// Holds: slots that stay stopped while an agent works on their data. Pure.
+// Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that begin to use the data
+// later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its data is.
+import { runOfSlot, shareableVolumes } from '#model/defaults.ts';
+import type { Move } from '#model/generated.ts';
+import { normalizePath } from '#model/path.ts';
+import { type Explained, explain } from '#model/reasons.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import type { Subject } from './shared.ts';
+
+export type SlotId = Pick<Subject, 'service' | 'slot'>;
+
+/** These slots, and all that mounts one of the volumes on the node. */
+export interface DataUsers {
+  slots: readonly SlotId[];
+  node: string | undefined;
+  volumes: readonly string[];
+}
+
+export interface Hold extends DataUsers {
+  /** Shown in the status of each held slot. */
+  reason: Explained;
+  /** Services keep running. */
+  isForTasks?: true;
+}
+
+/** An assignment, or an instance that is about to start. */
+interface User {
+  service: string;
+  slot?: number;
+  run?: Subject['run'];
+  node_id?: string;
+  job?: unknown;
+}
+
+/** All holds of a cluster. */
+export function holdsOf(tables: ClusterTables): Hold[] {
+  const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  return moves.flatMap(({ record }) => holdOfMove(record) ?? []);
+}
+
+function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold | undefined {
+  if (phase !== 'stopping' && phase !== 'finishing') return undefined;
+  return { slots, node: from, volumes, reason: explain('held_for_move', { to }) };
+}
+
+/** Whether two volumes have files in common. */
+export function overlaps(one: string, other: string): boolean {
+  if (!one.startsWith('/') || !other.startsWith('/')) return one === other;
+  const [a, b] = [`${normalizePath(one)}/`, `${normalizePath(other)}/`];
+  return a.startsWith(b) || b.startsWith(a);
+}
+
+function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, run, service, slot }: User): boolean {
+  if (!job && slots.some((one) => one.service === service && one.slot === slot)) return true;
+  return nodeId === node && shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)));
+}
+
+/** The hold that keeps an instance from running. */
+export function holdOn({ holds }: { holds: readonly Hold[] }, user: User): Hold | undefined {
+  return holds.find((hold) => (!hold.isForTasks || user.job) && isAmong(hold, user));
+}
+
+export function hasHeldInstance(context: { holds: readonly Hold[]; snapshot: ClusterSnapshot }, service: string): boolean {
+  if (context.holds.length === 0) return false;
+  return [...(context.snapshot.tables.assignments.get(service)?.values() ?? [])].some(({ record }) => holdOn(context, record));
+}
+
+/** The instances that may still use the data, sorted. One with an invalid record counts. */
+export function runningUsers({ assignments, instances, invalid }: ClusterTables, users: DataUsers): string[] {
+  const assigned = [...assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => isAmong(users, record)));
+  const ofSlots = users.slots.flatMap(({ service }) => [...(instances.get(service)?.values() ?? [])]);
+  const running = [...assigned, ...ofSlots.filter(({ record }) => isAmong(users, record))].flatMap(
+    ({ record: { instance_id: id, service } }) => (instances.get(service)?.get(id)?.record.state === 'gone' ? [] : id),
+  );
+  const unknown = [...invalid.values()].filter(({ ids, kind }) => kind === 'assignment' && ids['node_id'] === users.node);
+  return [...new Set([...running, ...unknown.map(({ ids }) => ids['instance_id'] ?? '')])].sort();
+}

@@ -7,7 +7,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import { allowing, isCalled } from '#plan/stacks/policies.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
-import { checkModel } from './check.ts';
+import { checkFields, checkModel } from './check.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
 import { overlay, type Variables } from './file/interpolate.ts';
@@ -174,13 +174,26 @@ function draftsOf(project: Project, { imageVolumes = new Map() }: ComposeInput, 
     const record = join([networkFieldsOf(scope), ...pieces.map(([, piece]) => piece)]);
     return { scope, origins, record };
   });
+  const backup = backupOfStack(project.model, report);
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
-    return { ...draft, record: finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope) };
+    const own = finish(whole, project.names.get(scope.service) ?? { record: '', aliases: [] }, scope);
+    return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);
   return finished.map((draft) => ({ ...draft, record: withJoined(draft.record, records) }));
+}
+
+/** `x-photoncloud.backup` at the top of the file holds for each service. */
+function backupOfStack(model: Part, report: Report): Service['backup'] {
+  const part = fieldsOf(model).get('x-photoncloud');
+  if (!part) return undefined;
+  const { piece, problems } = checkFields(part);
+  for (const [name, at] of fieldsOf(part))
+    if (name !== 'backup') report('refused', at, `x-photoncloud.${name}`, 'only backup holds for a whole stack; move it to a service');
+  for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
+  return problems.length > 0 ? undefined : piece.backup;
 }
 
 /** `replicas`, `run.env`. */

@@ -36,12 +36,35 @@ export type Ip = string;
  */
 export type Port = number;
 /**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_command".
+ */
+export type BackupCommand = string[];
+/**
  * A run of a job: a DNS label.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "run_id".
  */
 export type RunId = string;
+/**
+ * Path of a repository in its target. Its password is derived from it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "repository_path".
+ */
+export type RepositoryPath = string;
+/**
+ * The id that restic gave to a backup, or its first digits.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "snapshot_id".
+ */
+export type SnapshotId = string;
 /**
  * A SHA-256 in lower-case hex.
  *
@@ -65,6 +88,30 @@ export type Environment = 'dev' | 'stg' | 'prod' | 'test';
  * Items: An IPv4 or IPv6 address or network.
  */
 export type AddressRanges = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand1 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand2 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand3 = string[];
+/**
+ * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
+ *
+ * @maxItems 64
+ */
+export type BackupCommand4 = string[];
 /**
  * Id of a master key: a hash of it.
  *
@@ -267,6 +314,9 @@ export interface Records {
   Assignment?: Assignment;
   AuditHead?: AuditHead;
   AuditRecord?: AuditRecord;
+  BackupRequest?: BackupRequest;
+  BackupTarget?: BackupTarget;
+  Backup?: Backup;
   CertificateAuthorities?: CertificateAuthorities;
   CallTarget?: CallTarget;
   CertificateBinding?: CertificateBinding;
@@ -629,6 +679,7 @@ export interface Assignment {
      */
     streams?: StreamRoute[];
   };
+  backup?: BackupCommands;
   pre_stop?: PreStop;
   /**
    * Services that are ready before the app starts after a boot, and stop after it in a shutdown.
@@ -1254,6 +1305,18 @@ export interface StreamRoute {
   generation: number;
 }
 /**
+ * The commands of `backup`, which a grant covers.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_commands".
+ */
+export interface BackupCommands {
+  dump?: BackupCommand;
+  load?: BackupCommand;
+  before?: BackupCommand;
+  after?: BackupCommand;
+}
+/**
  * Call to the app before an instance stops, after its connections have drained.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -1391,6 +1454,229 @@ export interface AuditRecord {
    * SHA-256 of the text of the previous record, as stored; all zeros for the first.
    */
   previous_sha256: string;
+}
+/**
+ * A request for a backup or a verification now: key `backups/requests/{service}/{request_id}`. The controller adds the results, and keeps the last 10 ended requests of a service.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "BackupRequest".
+ */
+export interface BackupRequest {
+  service: DnsLabel;
+  request_id: DnsLabel;
+  /**
+   * Whether a backup is made or verified.
+   */
+  task: 'backup' | 'verify';
+  /**
+   * Absent: each slot with data.
+   */
+  slot?: string;
+  /**
+   * The backup to verify. Absent: the newest.
+   */
+  snapshot?: string;
+  /**
+   * When it was requested.
+   */
+  created_at: string;
+  /**
+   * One for each slot that has ended.
+   *
+   * @maxItems 1000
+   *
+   * Items: A result.
+   */
+  results?: {
+    /**
+     * Absent if the service has no data.
+     */
+    slot?: string;
+    /**
+     * The backup that was made or verified.
+     */
+    snapshot?: string;
+    /**
+     * Why it failed.
+     */
+    problem?: string;
+  }[];
+  /**
+   * When the last slot ended.
+   */
+  ended_at?: string;
+}
+/**
+ * A place for backups: key `backups/targets/{name}`. `backup target add` writes it, and stores its keys as a secret.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "BackupTarget".
+ */
+export interface BackupTarget {
+  name: DnsLabel;
+  storage: BackupStorage;
+  /**
+   * When it was first added.
+   */
+  created_at: string;
+}
+/**
+ * Where a target keeps its repositories.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_storage".
+ */
+export interface BackupStorage {
+  /**
+   * How nodes reach it.
+   */
+  type: 's3' | 'sftp' | 'directory';
+  /**
+   * `https://HOST/BUCKET[/PATH]`, `sftp://USER@HOST[:PORT]/PATH`, or a path that exists on each node.
+   */
+  location: string;
+  /**
+   * For S3.
+   */
+  region?: string;
+  /**
+   * For SFTP: the only key that nodes accept from the server, as `TYPE BASE64`.
+   */
+  host_key?: string;
+}
+/**
+ * The backups of one slot of a service: key `backups/slots/{service}/{slot}`. The controller writes it, and keeps it if the service, its data or its node is deleted.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Backup".
+ */
+export interface Backup {
+  service: DnsLabel;
+  /**
+   * Slot of the service, in digits.
+   */
+  slot: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  stack?: string;
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  node_id: string;
+  /**
+   * Names or paths of the volumes at that time.
+   *
+   * @maxItems 32
+   */
+  sources: string[];
+  repository: RepositoryPath;
+  /**
+   * Since when the slot needs backups.
+   */
+  created_at: string;
+  /**
+   * The backups, newest first.
+   *
+   * @maxItems 300
+   *
+   * Items: One backup.
+   */
+  snapshots: {
+    id: SnapshotId;
+    target: DnsLabel;
+    /**
+     * When it was made.
+     */
+    at: string;
+    /**
+     * What it contains.
+     */
+    content?: 'files' | 'dump';
+    /**
+     * Size of its content.
+     */
+    bytes?: number;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    revision?: string;
+    /**
+     * When it was last restored and checked.
+     */
+    verified_at?: string;
+  }[];
+  /**
+   * The attempt that runs now.
+   */
+  running?: {
+    /**
+     * Whether a backup is made or verified.
+     */
+    task: 'backup' | 'verify';
+    node_id: NodeId;
+    order_id: DnsLabel;
+    /**
+     * When it started.
+     */
+    started_at: string;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    revision?: string;
+    /**
+     * The requests that it answers.
+     *
+     * @maxItems 32
+     */
+    requests?: DnsLabel[];
+    /**
+     * All users of the volumes are stopped for it.
+     */
+    holds?: boolean;
+  };
+  /**
+   * The last attempt to make a backup.
+   */
+  backup?: {
+    /**
+     * When it started.
+     */
+    started_at: string;
+    /**
+     * When it ended.
+     */
+    ended_at: string;
+    /**
+     * Why it failed.
+     */
+    problem?: string;
+    /**
+     * Failed attempts in a row.
+     */
+    failures?: number;
+  };
+  /**
+   * The last attempt to verify one.
+   */
+  verify?: {
+    /**
+     * When it started.
+     */
+    started_at: string;
+    /**
+     * When it ended.
+     */
+    ended_at: string;
+    /**
+     * Why it failed.
+     */
+    problem?: string;
+    /**
+     * Failed attempts in a row.
+     */
+    failures?: number;
+  };
 }
 /**
  * CA ids, fingerprints and states: key `mtls/ca`. Never PEM.
@@ -1677,6 +1963,7 @@ export interface ClusterMeta {
    * Host name of the dashboard and the API. Only ingress nodes that run a controller serve it, with a certificate of the ACME server. No service gets a route for it.
    */
   dashboard_host?: string;
+  backup?: BackupSettings;
   /**
    * Timings of the cluster.
    */
@@ -1735,6 +2022,64 @@ export interface Acme {
    * The roots that verify the server's own certificate. Default: those of the machine.
    */
   roots_pem?: string;
+}
+/**
+ * Backups of all services with data. Commands belong to a service.
+ */
+export interface BackupSettings {
+  /**
+   * With false, only `backup run` starts a backup.
+   */
+  enabled?: boolean;
+  /**
+   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   */
+  schedule?: string;
+  /**
+   * IANA name of the time zone of `schedule` and `verify`. Default: UTC.
+   */
+  time_zone?: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  target?: string;
+  /**
+   * Which backups stay, besides the newest and the last verified one. Default: last 3, daily 7, weekly 4, monthly 6.
+   */
+  keep?: {
+    /**
+     * The newest backups.
+     */
+    last?: number;
+    /**
+     * The newest backup of so many hours.
+     */
+    hourly?: number;
+    /**
+     * The same for days.
+     */
+    daily?: number;
+    /**
+     * The same for weeks.
+     */
+    weekly?: number;
+    /**
+     * The same for months.
+     */
+    monthly?: number;
+  };
+  /**
+   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
+   */
+  verify?: string;
+  /**
+   * Stop all users of the volumes for the last pass of a backup.
+   */
+  stop?: boolean;
+  dump?: BackupCommand1;
+  load?: BackupCommand2;
+  before?: BackupCommand3;
+  after?: BackupCommand4;
 }
 /**
  * A live controller: key `controllers/{controller_id}`, bound to its lease.
@@ -4133,6 +4478,7 @@ export interface Service {
    * @maxItems 32
    */
   after_started?: DnsLabel[];
+  backup?: BackupSettings1;
   pre_stop?: PreStop;
   /**
    * What to do while a node is unreachable.
@@ -4228,6 +4574,67 @@ export interface Upstream {
    * A TCP port.
    */
   bind?: number;
+}
+/**
+ * When and how the volumes are backed up. A field of a service replaces that of the cluster.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_settings".
+ */
+export interface BackupSettings1 {
+  /**
+   * With false, only `backup run` starts a backup.
+   */
+  enabled?: boolean;
+  /**
+   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   */
+  schedule?: string;
+  /**
+   * IANA name of the time zone of `schedule` and `verify`. Default: UTC.
+   */
+  time_zone?: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  target?: string;
+  /**
+   * Which backups stay, besides the newest and the last verified one. Default: last 3, daily 7, weekly 4, monthly 6.
+   */
+  keep?: {
+    /**
+     * The newest backups.
+     */
+    last?: number;
+    /**
+     * The newest backup of so many hours.
+     */
+    hourly?: number;
+    /**
+     * The same for days.
+     */
+    daily?: number;
+    /**
+     * The same for weeks.
+     */
+    weekly?: number;
+    /**
+     * The same for months.
+     */
+    monthly?: number;
+  };
+  /**
+   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
+   */
+  verify?: string;
+  /**
+   * Stop all users of the volumes for the last pass of a backup.
+   */
+  stop?: boolean;
+  dump?: BackupCommand1;
+  load?: BackupCommand2;
+  before?: BackupCommand3;
+  after?: BackupCommand4;
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.
@@ -4529,6 +4936,17 @@ export interface RouteHeaders4 {
    * Printable ASCII.
    */
   [k: string]: string;
+}
+/**
+ * The restic repository of one slot.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "backup_repository".
+ */
+export interface BackupRepository {
+  target: DnsLabel;
+  storage: BackupStorage;
+  path: RepositoryPath;
 }
 /**
  * The task and run of an instance.

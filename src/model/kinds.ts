@@ -35,6 +35,9 @@ export interface RecordByKind {
   volume: t.Volume;
   'volume-order': t.VolumeOrder;
   'order-report': t.OrderReport;
+  backup: t.Backup;
+  'backup-target': t.BackupTarget;
+  'backup-request': t.BackupRequest;
   credential: t.Credential;
   oidc: t.OidcSettings;
   'join-token': t.JoinToken;
@@ -189,6 +192,15 @@ export const kinds = {
   'job-output': { title: 'JobOutput', schema: 'job-output', path: 'joboutput/{service}/{run_id}/{task}', aliases: [], operator: false },
   volume: { title: 'Volume', schema: 'volume', path: 'volumes/{service}/{slot}', aliases: ['volumes', 'vol'], operator: true },
   controller: { title: 'Controller', schema: 'controller', path: 'controllers/{controller_id}', aliases: ['controllers'], operator: false },
+  backup: { title: 'Backup', schema: 'backup', path: 'backups/slots/{service}/{slot}', aliases: ['backups'], operator: false },
+  'backup-target': { title: 'BackupTarget', schema: 'backup-target', path: 'backups/targets/{name}', aliases: [], operator: false },
+  'backup-request': {
+    title: 'BackupRequest',
+    schema: 'backup-request',
+    path: 'backups/requests/{service}/{request_id}',
+    aliases: [],
+    operator: false,
+  },
   credential: { title: 'Credential', schema: 'credential', root: 'secrets', path: 'credentials/{type}/{id}', aliases: [], operator: false },
   oidc: { title: 'OidcSettings', schema: 'oidc', root: 'secrets', path: 'oidc', aliases: [], operator: true },
   'join-token': {

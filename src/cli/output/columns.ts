@@ -296,6 +296,20 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
     },
     { name: 'REASON', cell: (r) => r.reason },
   ],
+  backup: [
+    { name: 'SLOT', cell: (r) => `${r.service}/${r.slot}` },
+    { name: 'BACKUPS', cell: (r) => String(r.snapshots.length) },
+    { name: 'LAST', cell: (r, view) => ageOf(r.snapshots[0]?.at, view.nowMs) },
+  ],
+  'backup-target': [
+    { name: 'NAME', cell: (r) => r.name },
+    { name: 'LOCATION', cell: (r) => r.storage.location },
+  ],
+  'backup-request': [
+    { name: 'REQUEST', cell: (r) => `${r.service}/${r.request_id}` },
+    { name: 'TASK', cell: (r) => r.task },
+    { name: 'ENDED', cell: (r, view) => ageOf(r.ended_at, view.nowMs) },
+  ],
   'alert-channel': [
     { name: 'NAME', cell: (r) => r.name },
     { name: 'HOST', cell: (r) => r.host },

@@ -6,6 +6,7 @@ import { calledProtocolOf, containerOptionsOf, extraPortsOf, hasEveryPort, healt
 import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, Run, Service } from '#model/generated.ts';
 import type { AnyRecord, Kind } from '#model/kinds.ts';
 import { parseServiceRange } from '#model/service-range.ts';
+import { checkBackup } from './backups.ts';
 import { childPath, type Problem, type Refuse, show } from './problem.ts';
 import { checkRouteOptions } from './route-options.ts';
 import { checkSecrets } from './secrets.ts';
@@ -30,6 +31,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'ingress') checkIngress(record as IngressTable, refuse);
   else if (kind === 'cluster') checkCluster(record as ClusterMeta, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
+  if (kind === 'service' || kind === 'cluster') checkBackup(record as Service | ClusterMeta, refuse);
   return problems;
 }
 
@@ -128,6 +130,7 @@ export const serviceOnly = [
   'disconnect',
   'restart',
   'pre_stop',
+  'backup',
   'extra_ports',
 ] as const;
 
@@ -352,6 +355,7 @@ function checkManagedOnly(service: Service, refuse: Refuse): void {
     $after_started: after_started,
     $disconnect: disconnect,
     $pre_stop: pre_stop,
+    $backup: service.backup,
     '$health.restart_after_s': health?.restart_after_s,
   };
   for (const [path, value] of Object.entries(found)) {

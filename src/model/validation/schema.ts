@@ -7,6 +7,9 @@ import alertState from '#schemas/alert-state.json' with { type: 'json' };
 import assignment from '#schemas/assignment.json' with { type: 'json' };
 import auditHead from '#schemas/audit-head.json' with { type: 'json' };
 import auditRecord from '#schemas/audit-record.json' with { type: 'json' };
+import backup from '#schemas/backup.json' with { type: 'json' };
+import backupRequest from '#schemas/backup-request.json' with { type: 'json' };
+import backupTarget from '#schemas/backup-target.json' with { type: 'json' };
 import ca from '#schemas/ca.json' with { type: 'json' };
 import callTarget from '#schemas/call-target.json' with { type: 'json' };
 import certificateBinding from '#schemas/certificate-binding.json' with { type: 'json' };
@@ -105,6 +108,9 @@ const files: Record<SchemaFile, unknown> = {
   'secret-value': secretValue,
   'api-request': apiRequest,
   'master-keys': masterKeys,
+  backup,
+  'backup-request': backupRequest,
+  'backup-target': backupTarget,
   'alert-channel': alertChannel,
   'alert-state': alertState,
   'seen-calls': seenCalls,

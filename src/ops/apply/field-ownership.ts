@@ -26,6 +26,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     acme: 'kept',
     ingress: 'kept',
     dashboard_host: 'operator',
+    backup: 'kept',
     timings: 'kept',
   },
   node: {

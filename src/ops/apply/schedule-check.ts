@@ -5,10 +5,16 @@ import type { Service } from '#model/generated.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { type Problem, show } from '#model/validation/problem.ts';
 
-/** The problems of a service's schedule; none if it has no schedule. */
+/** The problems of the schedules of a job or of backups. */
 export function scheduleProblems(record: AnyRecord): Problem[] {
-  const schedule = scheduleOf(record as Service);
-  const problem = schedule && scheduleProblem(schedule);
-  if (!problem) return [];
-  return [{ path: `$.schedule.${problem.field}`, found: show(schedule[problem.field]), rule: problem.field, message: problem.message }];
+  const { schedule: cron = '@daily', time_zone = 'UTC', verify } = (record as Service).backup ?? {};
+  return [
+    { schedule: scheduleOf(record as Service), cron: 'schedule.cron', time_zone: 'schedule.time_zone' },
+    { schedule: { cron, time_zone }, cron: 'backup.schedule', time_zone: 'backup.time_zone' },
+    { schedule: verify === undefined ? undefined : { cron: verify, time_zone: 'UTC' }, cron: 'backup.verify', time_zone: '' },
+  ].flatMap(({ schedule, ...paths }) => {
+    const problem = schedule && scheduleProblem(schedule);
+    if (!problem) return [];
+    return [{ path: `$.${paths[problem.field]}`, found: show(schedule[problem.field]), rule: problem.field, message: problem.message }];
+  });
 }

@@ -1,5 +1,6 @@
 // Plans the grants that go with changes of services, registered instances and runs of jobs.
 // Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
+import { backupCommandsOf } from '#model/backups.ts';
 import { canonicalJson, sha256Hex } from '#model/digest.ts';
 import { encodeRecord } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
@@ -194,7 +195,10 @@ function requestOf(change: ServiceChange): AccessRequest {
   const terms = termsAfter(change);
   const secrets = [...change.othersSecrets];
   const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
-  const executes = Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name)));
+  const executes = {
+    ...Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name))),
+    ...backupCommandsOf(change.after),
+  };
   const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
   const granted = terms.access.filter((one) => !beyond.includes(one));
   const { stack } = change.after;

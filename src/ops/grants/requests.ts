@@ -26,7 +26,7 @@ export interface AccessRequest extends GrantTerms {
   /** The versions of secrets that another person has set. */
   secrets?: OthersSecret[];
   /** The fields of the service that decide what executes. */
-  executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'mesh_mode'>>;
+  executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'backup' | 'mesh_mode'>>;
 }
 
 /** Nothing was written. If `mayGrant`, the same call succeeds with the ids of `requests` as `confirmed`. */

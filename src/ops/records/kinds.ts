@@ -49,6 +49,8 @@ export function isOperatorKind(kind: Kind): boolean {
 export function writerOf(kind: Kind): string {
   if (['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind))
     return 'the agent';
+  if (kind === 'backup-target') return 'photoncloud-ctl backup target add';
+  if (kind === 'backup-request') return 'photoncloud-ctl backup run';
   if (kind === 'alert-channel') return 'photoncloud-ctl alert add';
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }

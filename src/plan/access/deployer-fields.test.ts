@@ -30,7 +30,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
-      run.sandbox.cap_drop`,
+      run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       networks udp_ports routes.protocol
@@ -44,6 +44,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
       routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
+      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.stop
+      backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {
@@ -53,6 +55,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       tasks.state tasks.attempts tasks.instance_id tasks.node_id tasks.exit_code tasks.reason tasks.reason_code tasks.reason_details
       tasks.retry_at`,
   },
+  'backup-request': { harmless: 'service request_id task slot snapshot created_at results.slot results.snapshot results.problem ended_at' },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
   'audit-record': {
     harmless:

@@ -3,6 +3,7 @@
 // Guarantees: a service and each of its assignments give the same workload. The digest is a whole SHA-256, because a deployer chooses its
 // input.
 import { appAddrOf, calledProtocolOf, extraPortsOf, hasEveryPort, healthOf, healthOfRevision, meshModeOf } from '#model/defaults.ts';
+import { backupCommandsOf } from '#model/backups.ts';
 import { canonicalJson, canonicalRun, sha256Hex } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/generated.ts';
@@ -23,7 +24,7 @@ export interface Workload {
   image?: string;
 }
 
-type Execution = Pick<Assignment, 'health' | 'pre_stop' | 'protocol'> & Pick<Service, 'extra_ports'>;
+type Execution = Pick<Assignment, 'backup' | 'health' | 'pre_stop' | 'protocol'> & Pick<Service, 'extra_ports'>;
 
 /** In place of the mesh mode: by adding `stack`, a deployer would open ports that the operator has not seen. */
 const everyPort = 'every_port';
@@ -33,7 +34,7 @@ function workloadOf(
   { access, unreserved }: Workload,
   port: number | undefined,
   mesh: string,
-  { extra_ports = [], health, pre_stop, protocol }: Execution,
+  { backup, extra_ports = [], health, pre_stop, protocol }: Execution,
 ): Workload {
   if (access.length === 0) return { access };
   const { command, path, type } = healthOf({ health, protocol });
@@ -45,6 +46,7 @@ function workloadOf(
     extra_ports: extraPortsOf({ extra_ports }),
     health: { type, command, path },
     pre_stop: pre_stop?.path,
+    backup,
     mesh,
   };
   return { access, ...(unreserved && { unreserved }), spec: sha256Hex(canonicalJson(executes)) };
@@ -83,6 +85,7 @@ export function workloadOfService(
       health,
       extra_ports: spec.extra_ports ?? [],
       ...(protocol !== undefined && { protocol }),
+      ...backupCommandsOf(service),
       ...(service.pre_stop && { pre_stop: service.pre_stop }),
     },
   );

@@ -7,7 +7,7 @@ import type { ParsedKey } from '#model/keys.ts';
 import { stackInName } from './claims.ts';
 
 /** The kinds that `put` needs. */
-export const ownedKinds = ['service', 'policy', 'volume', 'secret', 'quota'] as const;
+export const ownedKinds = ['service', 'policy', 'volume', 'backup', 'secret', 'quota'] as const;
 
 export class Owners {
   readonly services = new Map<string, Service>();
@@ -20,6 +20,8 @@ export class Owners {
   readonly #stacks = new Set<string>();
   /** The last stack of deleted and invalid services, if their names suggest another one. */
   readonly #previous = new Map<string, string | undefined>();
+  /** The name of a deleted service stays with the stack that has its backups. By service, and by key. */
+  readonly #withBackups = new Map<string, Map<string, string | undefined>>();
 
   put(parsed: ParsedEntry): void {
     if (!parsed.ok) {
@@ -34,14 +36,18 @@ export class Owners {
     else if (parsed.kind === 'policy') this.policies.set(key, parsed.entry.record);
     else if (parsed.kind === 'secret') this.#stacks.add(parsed.entry.record.scope);
     else if (parsed.kind === 'quota') this.#stacks.add(parsed.entry.record.stack);
-    else if (parsed.kind === 'volume') {
+    else if (parsed.kind === 'backup') {
+      const { service, stack } = parsed.entry.record;
+      this.#withBackups.set(service, (this.#withBackups.get(service) ?? new Map<string, string | undefined>()).set(key, stack));
+    } else if (parsed.kind === 'volume') {
       const { service, sources } = parsed.entry.record;
       this.volumes.set(key, parsed.entry.record);
       for (const stack of sources.map(stackInName)) if (stack !== undefined && service.startsWith(`${stack}-`)) this.#stacks.add(stack);
     }
   }
 
-  delete(key: string, { ids: { name = '' }, kind }: ParsedKey): void {
+  delete(key: string, { ids: { name = '', service: of = '' }, kind }: ParsedKey): void {
+    this.#withBackups.get(of)?.delete(key);
     this.policies.delete(key);
     this.volumes.delete(key);
     const service = kind === 'service' ? this.services.get(name) : undefined;
@@ -55,7 +61,8 @@ export class Owners {
   stackOf(name: string, stacks: readonly string[]): string | undefined {
     const service = this.services.get(name);
     if (service) return service.stack;
-    const stack = this.#previous.has(name) ? this.#previous.get(name) : this.#longestStack(name, stacks);
+    const known = [...(this.#withBackups.get(name)?.values() ?? []), ...(this.#previous.has(name) ? [this.#previous.get(name)] : [])];
+    const stack = known.length > 0 ? known[0] : this.#longestStack(name, stacks);
     if (stack !== undefined && stacks.includes(stack)) this.guesses++;
     return stack;
   }

@@ -83,6 +83,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     },
   },
   move: { ...ofService, redact: redactMove },
+  backup: { isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown)) },
+  'backup-request': { ...ofService, changeRefusal: () => undefined },
+  'backup-target': ofAll,
   grant: ofService,
   'service-status': ofService,
   'call-target': ofService,
@@ -125,7 +128,7 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
   if (kind === 'quota') return scope.hasStack(id);
-  return ['service', 'grant', 'instance', 'job-run', 'volume', 'policy'].includes(kind) && scope.hasService(id);
+  return ['service', 'grant', 'instance', 'job-run', 'backup-request', 'volume', 'policy'].includes(kind) && scope.hasService(id);
 }
 
 function hasHost(scope: StackScope): (one: { host: string }) => boolean {

@@ -32,6 +32,7 @@ const rows: Record<ClusterActionKind, Row> = {
   instances_lost: (done) => instanceNotes(done, ({ node_id: node }) => explain('node_lost', { node })),
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
+  backup_request: { none: 'bookkeeping: the backup has its events' },
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
   instance_grant: { none: 'the status of its service has the event' },

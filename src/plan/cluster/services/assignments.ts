@@ -3,6 +3,7 @@
 // Guarantees: run, resources, app and revision of an assignment never change; health, drain, sidecar, the recorded image digest and the
 // versions of secrets that are not part of the revision may.
 // Ports that the instances of a service on a node share are allocated once and stay.
+import { backupCommandsOf } from '#model/backups.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import { calledName } from '#model/address.ts';
 import { abilitiesOf } from '#model/drivers.ts';
@@ -156,13 +157,14 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   };
 }
 
-/** How the agent ends an instance, and its order in a reboot. This belongs to the service, not to its revision. */
-export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'pre_stop' | 'stop_after_s'> {
+/** How the agent ends an instance, its order in a reboot, and the commands of its backups. This belongs to the service, not to its revision. */
+export function endingOf(service: Service): Pick<Assignment, 'after' | 'after_started' | 'backup' | 'pre_stop' | 'stop_after_s'> {
   const { after, after_started, disconnect, pre_stop } = service;
   return {
     ...(after && { after }),
     ...(after_started && { after_started }),
     ...(pre_stop && { pre_stop }),
+    ...backupCommandsOf(service),
     ...(disconnect?.stop_after_s !== undefined && { stop_after_s: disconnect.stop_after_s }),
   };
 }
@@ -277,13 +279,13 @@ export function withRequestedVersions(service: Service, assignment: Assignment):
 export function inPlace(service: Service, assignment: Assignment): Assignment {
   const next = withRequestedVersions(service, assignment);
   if (!assignment.managed || assignment.job || service.kind === 'job') return next;
-  const { pre_stop: _hook, ...rest } = next;
+  const { backup: _commands, pre_stop: _hook, ...rest } = next;
   return { ...rest, ...endingOf(service), health: healthNow(service, assignment) };
 }
 
 /** The updated assignment; its identity and its run spec stay. */
 export function refreshed(use: NodeUse, service: Service, assignment: Assignment, imageDigest: string | undefined): Assignment {
-  const { after: _after, after_started: _started, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
+  const { after: _after, after_started: _started, backup: _commands, pre_stop: _hook, stop_after_s: _limit, ...rest } = assignment;
   const next: Assignment = {
     ...rest,
     ...(assignment.managed && endingOf(service)),

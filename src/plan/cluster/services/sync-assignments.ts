@@ -108,12 +108,18 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
   return true;
 }
 
-/** An instance with host access keeps its probe, its hook and its open ports, unless its grant covers the new ones. */
-function withinGrant(context: PlanContext, desired: Assignment, { health, mesh, pre_stop }: Assignment): Assignment {
+/** An instance with host access keeps its probe, its hooks and its open ports, unless its grant covers the new ones. */
+function withinGrant(context: PlanContext, desired: Assignment, { backup, health, mesh, pre_stop }: Assignment): Assignment {
   if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
-  const { pre_stop: _hook, ...rest } = desired;
+  const { backup: _commands, pre_stop: _hook, ...rest } = desired;
   const { every_port: _ports, ...sidecar } = desired.mesh;
-  return { ...rest, health, mesh: { ...sidecar, ...(mesh.every_port && { every_port: true }) }, ...(pre_stop && { pre_stop }) };
+  return {
+    ...rest,
+    health,
+    mesh: { ...sidecar, ...(mesh.every_port && { every_port: true }) },
+    ...(pre_stop && { pre_stop }),
+    ...(backup && { backup }),
+  };
 }
 
 /** The write of the instance record, if its local ports change with its assignment. */
@@ -145,8 +151,8 @@ function desiredAssignment(
   const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
   const hasDigest = record.image_digest !== undefined || digest === undefined;
   const ending = record.managed ? endingOf(service) : {};
-  const { after, after_started, pre_stop, stop_after_s } = record;
-  const ends = sameJson({ after, after_started, pre_stop, stop_after_s }, ending);
+  const { after, after_started, backup, pre_stop, stop_after_s } = record;
+  const ends = sameJson({ after, after_started, backup, pre_stop, stop_after_s }, ending);
   if (
     running &&
     meshed &&

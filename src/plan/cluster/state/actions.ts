@@ -31,6 +31,7 @@ export const clusterActionKinds = {
   job_forget: 'delete a run of a job and its output',
   revision_delete: 'delete an old revision',
   volume_delete: 'delete the volume record of a deleted node',
+  backup_request: 'request a backup, or record its result',
   certificate_revoke: 'revoke certificates that are no longer used',
   certificate_delete: 'delete the record of a certificate that is no longer used',
   address_write: 'give a service its virtual address, or release it',

@@ -49,6 +49,11 @@ export interface ClusterTables {
   readonly volumes: Map<string, Map<string, Entry<t.Volume>>>;
   /** node → order id. */
   readonly orders: Map<string, Map<string, Entry<t.VolumeOrder>>>;
+  /** service → slot. */
+  readonly backups: Map<string, Map<string, Entry<t.Backup>>>;
+  readonly backupTargets: Map<string, Entry<t.BackupTarget>>;
+  /** service → request. */
+  readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
   /** Virtual addresses of services. */
   readonly addresses: Map<string, Entry<t.ServiceAddress>>;
   readonly policies: Map<string, Entry<t.MTLSPolicy>>;
@@ -191,6 +196,9 @@ export function emptyTables(clusterId: string): ClusterTables {
     revoked: new Map(),
     volumes: new Map(),
     orders: new Map(),
+    backups: new Map(),
+    backupTargets: new Map(),
+    backupRequests: new Map(),
     addresses: new Map(),
     policies: new Map(),
     reports: new Map(),
@@ -321,8 +329,24 @@ function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): vo
       tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
       return;
     default:
-      return;
+      putBackup(tables, parsed);
   }
+}
+
+function putBackup(tables: ClusterTables, { entry, ids: { service = '' }, kind }: ParsedEntry & { ok: true }): void {
+  if (kind === 'backup') nest(tables.backups, service, entry.record.slot, entry);
+  else if (kind === 'backup-request') nest(tables.backupRequests, service, entry.record.request_id, entry);
+  else if (kind === 'backup-target') tables.backupTargets.set(entry.record.name, entry);
+}
+
+function removeBackup(
+  tables: ClusterTables,
+  kind: Kind,
+  { name = '', request_id: id = '', service = '', slot = '' }: Record<string, string>,
+): void {
+  if (kind === 'backup') unnest(tables.backups, service, slot);
+  else if (kind === 'backup-request') unnest(tables.backupRequests, service, id);
+  else if (kind === 'backup-target') tables.backupTargets.delete(name);
 }
 
 /** Whether an agent wrote it below its node's reports. An invalid report affects nothing but its copy. */
@@ -377,6 +401,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   const { kind, ids } = parsed;
   if (isReport(kind, ids)) return removeReport(tables, key, kind, ids['node_id'] ?? '');
   touch(tables, kind, ids);
+  removeBackup(tables, kind, ids);
   const [node, service] = [ids['node_id'] ?? '', ids['service'] ?? ''];
   if (kind === 'cluster') tables.meta = undefined;
   else if (kind === 'node') tables.nodes.delete(node);

@@ -1,0 +1,23 @@
+// Names the restic repository of a slot. Pure.
+// Guarantees: no person chooses its path, and no two clusters, stacks or slots have the same one.
+import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/generated.ts';
+import { scopeOf } from '#model/secrets.ts';
+
+/** Decided once, for the record of the slot. */
+export function repositoryPathOf(
+  { cluster_id: cluster, uid = '' }: ClusterMeta,
+  { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>,
+): string {
+  return `${cluster}-${uid.slice(0, 8)}/${scopeOf(stack)}/${service}/${slot}`;
+}
+
+export function repositoryOf({ repository }: Pick<Backup, 'repository'>, { name, storage }: BackupTarget): BackupRepository {
+  return { target: name, storage, path: repository };
+}
+
+/** For `restic --repo`. */
+export function resticLocation({ path, storage: { location, type } }: BackupRepository): string {
+  // After a single slash, restic takes the path of an SFTP server as relative to the user's home.
+  const base = type === 'sftp' ? location.replace(/^sftp:\/\/[^/]+/, '$&/') : location;
+  return `${type === 's3' ? 's3:' : ''}${base}/${path}`;
+}

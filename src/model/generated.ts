@@ -253,7 +253,7 @@ export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_pr
  */
 export type Timestamp = string;
 /**
- * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive`: `prepare`, then `commit` or `abort`. `outdate`: `mark` or `delete`.
+ * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive`: `prepare`, then `commit` or `abort`. `outdate`: `mark` or `delete`. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "order_step".
@@ -3716,6 +3716,44 @@ export interface OrderStatus {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
+  snapshot?: SavedSnapshot;
+  /**
+   * After a backup: the snapshots in the repository, the newest first.
+   *
+   * @maxItems 100
+   */
+  snapshots?: SavedSnapshot1[];
+}
+/**
+ * The snapshot that the agent has saved, verified or restored.
+ */
+export interface SavedSnapshot {
+  id: SnapshotId;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  at: string;
+  /**
+   * Whether it has a dump.
+   */
+  content: 'files' | 'dump';
+}
+/**
+ * A snapshot in a repository.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "saved_snapshot".
+ */
+export interface SavedSnapshot1 {
+  id: SnapshotId;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  at: string;
+  /**
+   * Whether it has a dump.
+   */
+  content: 'files' | 'dump';
 }
 /**
  * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.
@@ -4726,7 +4764,7 @@ export interface VolumeOrder {
   /**
    * What the agent does.
    */
-  task: 'send' | 'receive' | 'outdate';
+  task: 'send' | 'receive' | 'outdate' | 'backup' | 'verify' | 'restore';
   step?: OrderStep;
   /**
    * The volumes, each once.
@@ -4748,6 +4786,10 @@ export interface VolumeOrder {
      * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
      */
     pool?: string;
+    /**
+     * For `restore` into a new volume: its source in the backup, and in `app`.
+     */
+    from?: string;
   }[];
   /**
    * For `send` and `receive`: the other node.
@@ -4787,6 +4829,86 @@ export interface VolumeOrder {
    * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
    */
   marked_by?: string;
+  /**
+   * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own.
+   */
+  app?: {
+    service: DnsLabel;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+    /**
+     * Slot of the service.
+     */
+    slot: number;
+    revision?: RevisionId;
+    run: Run;
+    /**
+     * Repository digest to run, if one is recorded.
+     */
+    image_digest?: string;
+    resources?: Resources;
+    /**
+     * The commands of the service's `backup`.
+     */
+    backup?: {
+      /**
+       * Prints the dump.
+       *
+       * @minItems 1
+       * @maxItems 256
+       *
+       * Items: One argument.
+       */
+      dump?: string[];
+      /**
+       * Reads the dump.
+       *
+       * @minItems 1
+       * @maxItems 256
+       *
+       * Items: One argument.
+       */
+      load?: string[];
+      /**
+       * Runs before the backup.
+       *
+       * @minItems 1
+       * @maxItems 256
+       *
+       * Items: One argument.
+       */
+      before?: string[];
+      /**
+       * Runs after it, also after a failure.
+       *
+       * @minItems 1
+       * @maxItems 256
+       *
+       * Items: One argument.
+       */
+      after?: string[];
+    };
+  };
+  /**
+   * For `backup`: `dump` saves the output of `app.backup.dump`, or of the default for the image.
+   */
+  content?: 'files' | 'dump';
+  /**
+   * For `backup`: the snapshots to delete after a success.
+   *
+   * @maxItems 1000
+   */
+  forget?: SnapshotId[];
+  /**
+   * The id that restic gave to a backup, or its first digits.
+   */
+  snapshot?: string;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  at?: string;
   status?: OrderStatus1;
 }
 /**
@@ -4822,6 +4944,13 @@ export interface OrderStatus1 {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
+  snapshot?: SavedSnapshot;
+  /**
+   * After a backup: the snapshots in the repository, the newest first.
+   *
+   * @maxItems 100
+   */
+  snapshots?: SavedSnapshot1[];
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. If you copy the data to another node, write that node into the record.

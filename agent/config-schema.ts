@@ -98,6 +98,16 @@ export const schema: ConfigSchema = {
       exec: flag,
       volumes: flag,
     }),
+    pools: {
+      type: 'object',
+      default: {},
+      maxProperties: 16,
+      propertyNames: {
+        pattern: '^(?!default$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$',
+        description: 'lower-case letters, digits and inner dashes, such as fast; not default',
+      },
+      additionalProperties: path,
+    },
     agent_api: section({ enabled: flag, listen: { ...listenAddress, default: ':9102' } }),
     logs: section({
       keep_h: { type: 'integer', minimum: 0, maximum: 87_600, default: 72 },

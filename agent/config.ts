@@ -21,6 +21,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   docker: { enabled: boolean; socket?: string; network_pool: string; network_prefix: number; debug_image: string };
   process: { enabled: boolean; user?: string; uid_range: UidRange };
   policy: NodePolicy;
+  /** Directories for volumes, by the name of their pool. */
+  pools?: Record<string, string>;
   /** For people with photoncloud-ctl. */
   agent_api: { enabled: boolean; listen: string };
   /** Of instances that are gone. */

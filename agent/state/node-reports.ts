@@ -6,6 +6,7 @@ import { explain } from '#model/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/node/events.ts';
 import { addressProblem } from '#plan/node/machine-address.ts';
 import type { ConditionView } from '#plan/shared/conditions.ts';
+import type { Pool } from '#plan/volumes/pools.ts';
 import { namedVolumesOf, reportableVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/json.ts';
 import { storeOf } from '#agent/drivers/engines.ts';
@@ -14,6 +15,7 @@ import type { ApplyContext } from '#agent/apply.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 import { AddressCheck } from './machine-address.ts';
 import type { EngineWarnings, Observer } from './observe.ts';
+import { watchPools } from './pool-watch.ts';
 import { Reporter } from './report.ts';
 import type { Session } from './session.ts';
 import { WrittenVolumes } from './written-volumes.ts';
@@ -44,6 +46,8 @@ export class NodeReports implements Part {
   readonly #addressCheck: AddressCheck;
   #warnings: { value: EngineWarnings | undefined; atMs: number } | undefined;
   readonly #written: WrittenVolumes | undefined;
+  readonly #closing = new AbortController();
+  #pools: Pool[] | undefined;
   /** `basis`: the epoch and the assigned volumes. */
   #volumes: { listed: Listed; basis: unknown; atMs: number } | undefined;
 
@@ -67,6 +71,19 @@ export class NodeReports implements Part {
     });
   }
 
+  start(): void {
+    const { context, onDue } = this.#options;
+    const { clock, engines } = context.interfaces;
+    const store = storeOf(engines, 'volumes');
+    const measure = store?.pools?.bind(store);
+    const onChange = (pools: Pool[]): void => {
+      this.#pools = pools;
+      onDue();
+    };
+    if (measure) watchPools({ clock, measure, onChange, signal: this.#closing.signal });
+    else this.#pools = [];
+  }
+
   async follow({ reading, snapshot, plan, work }: PassResult): Promise<void> {
     const session = this.#options.session();
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
@@ -78,6 +95,9 @@ export class NodeReports implements Part {
     const problem = addressProblem(address);
     if (problem) conditions.push(problem);
     conditions.push(...this.#options.conditions());
+    const pools = this.#pools ?? node.pools ?? [];
+    for (const { name } of pools.filter(({ free_bytes: free }) => free === undefined))
+      conditions.push({ type: 'pool_unmounted', ...explain('pool_unmounted', { node: node.node_id, pool: name }) });
     const meta = reading.meta && parseEntry(snapshot.clusterId, reading.meta);
     const volumes = await this.#listVolumes(work, (meta?.ok && meta.kind === 'cluster' && meta.entry.record.epoch) || 0);
     const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
@@ -98,6 +118,7 @@ export class NodeReports implements Part {
         address,
         images,
         volumes,
+        pools,
         ...(apiPort !== undefined && { apiPort }),
       },
       heartbeatS: reading.heartbeatS,
@@ -106,6 +127,7 @@ export class NodeReports implements Part {
   }
 
   close(): Promise<void> {
+    this.#closing.abort();
     return this.reporter.close();
   }
 

@@ -5,7 +5,7 @@ import { PhotonError } from '#model/errors.ts';
 import { timestamp } from '#model/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import type { Clock, VolumeStore } from '#platform/ports.ts';
+import type { Clock, EngineVolume, VolumeStore } from '#platform/ports.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
 import type { Part, PassResult } from '#agent/part.ts';
 
@@ -45,15 +45,15 @@ export class NodeVolumes implements Part {
   async list(): Promise<NodeVolume[]> {
     const { clock, named, sizes } = this.#options;
     const directories = [...this.#used].filter((source) => source.startsWith('/')).map((path) => ({ name: path, isOwn: false, path }));
-    const found = [...((await named?.list(this.#used)) ?? []), ...directories].slice(0, mostVolumes);
+    const found: EngineVolume[] = [...((await named?.list(this.#used)) ?? []), ...directories].slice(0, mostVolumes);
     const known = await sizes.read(
       found.flatMap(({ path }) => path ?? []),
       patienceMs,
     );
-    return found.map(({ isOwn, name, path = '' }) => {
+    return found.map(({ isOwn, name, path = '', pool }) => {
       const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
       const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
-      return { source: name, is_own: isOwn, ...size };
+      return { source: name, is_own: isOwn, ...(pool && { pool }), ...size };
     });
   }
 

@@ -8,6 +8,8 @@ import { parseMount } from './file/normalize.ts';
 import { bytesOf, joinRuns, type Piece, type Project, type Rule, type Scope } from './scope.ts';
 import { bytesOfFile, isPrivate, privateFile } from './secrets.ts';
 
+type Volume = NonNullable<Run['volumes']>[number];
+
 interface Mount {
   type: string;
   source: string;
@@ -24,7 +26,7 @@ export function volumePrefix({ project, service }: Scope): string {
 }
 
 /** A volume without a name in the compose file. */
-export function slotVolume(target: string, scope: Scope): NonNullable<Run['volumes']>[number] {
+export function slotVolume(target: string, scope: Scope): Volume {
   return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
 }
 
@@ -52,6 +54,12 @@ function mountOf(item: Part, { report }: Scope): Mount {
 }
 
 function volumeOf(item: Part, scope: Scope): Run {
+  const run = mountedBy(item, scope);
+  const disk = diskOf(item, scope);
+  return run.volumes ? { volumes: run.volumes.map((volume) => ({ ...volume, ...disk })) } : run;
+}
+
+function mountedBy(item: Part, scope: Scope): Run {
   const mount = mountOf(item, scope);
   const { source, target, type } = mount;
   const access = mount.isReadOnly ? { read_only: true } : {};
@@ -83,7 +91,8 @@ export function boundDirectoryOf(volume: Part | undefined): Part | undefined {
 }
 
 /** The same name as with Docker Compose. */
-function namedVolume(name: string, item: Part, { project, report }: Scope): { source: string; external?: true; local?: false } {
+function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'target'> {
+  const { project, report } = scope;
   const volume = fieldsOf(project.model).get('volumes');
   const found = fieldsOf(volume).get(name);
   if (!found) report('refused', item, `the volume ${name}`, 'it is not in the top-level volumes');
@@ -98,7 +107,18 @@ function namedVolume(name: string, item: Part, { project, report }: Scope): { so
     ...((isExternal || !isPlain) && { external: true }),
     // All machines see the data of a network file system.
     ...(/^(nfs4?|cifs)$/.test(textOf(options.get('type'))) && { local: false }),
+    ...diskOf(found, scope),
   };
+}
+
+/** `x-photoncloud` of a top-level volume, or of a mount in the long syntax. */
+function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'size_bytes'> {
+  const given = fieldsOf(part).get('x-photoncloud');
+  const keys = fieldsOf(given);
+  if (given && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
+    scope.report('refused', given, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
+  const [pool, size] = [keys.get('pool'), keys.get('size_bytes')];
+  return { ...(pool && { pool: textOf(pool) }), ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }) };
 }
 
 /** Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as text, part of the record. */

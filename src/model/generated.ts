@@ -246,6 +246,27 @@ export type DriverName = 'docker' | 'process';
  */
 export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_proxies_strict';
 /**
+ * The disks for volumes, as the agent reports them. `default` is the disk of the engine.
+ *
+ * @maxItems 17
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "pools".
+ *
+ * Items: One pool. Without sizes, its mount is missing.
+ */
+export type Pools = {
+  name: DnsLabel;
+  /**
+   * Size of its file system.
+   */
+  size_bytes?: number;
+  /**
+   * Free space; updated after a change of 5 %.
+   */
+  free_bytes?: number;
+}[];
+/**
  * RFC 3339 date and time with zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -787,6 +808,14 @@ export interface Run {
      * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
      */
     per_slot?: boolean;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    pool?: string;
+    /**
+     * The space that a named volume will need. Placement counts it; nothing limits the volume to it.
+     */
+    size_bytes?: number;
     /**
      * The relative path of a compose file that this volume replaces, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
      */
@@ -3248,6 +3277,7 @@ export interface NodeReport {
    * Items: Id of an image.
    */
   images?: string[];
+  pools?: Pools;
   /**
    * Named volumes that the agent has created, or is about to; absent if they are unknown, or too many.
    *
@@ -3503,6 +3533,7 @@ export interface Node {
    * Items: Id of an image.
    */
   images?: string[];
+  pools?: Pools;
   /**
    * Named volumes that its agent has created, as it reports.
    *
@@ -4982,6 +5013,24 @@ export interface Volume {
      * Name or path.
      */
     [k: string]: string;
+  };
+  /**
+   * Pool and stated size of the volumes that have one, by name.
+   */
+  disks?: {
+    /**
+     * Of one volume.
+     */
+    [k: string]: {
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      pool?: string;
+      /**
+       * The size that its service states.
+       */
+      size_bytes?: number;
+    };
   };
   /**
    * RFC 3339 date and time with zone.

@@ -1,7 +1,7 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both pass the same
 // conformance suite.
 import type { CallView } from '#model/sidecar-view.ts';
-import type { CaddyFeature, DriverName } from '#model/generated.ts';
+import type { CaddyFeature, DriverName, Node } from '#model/generated.ts';
 import type { StoredImage } from '#plan/node/images/view.ts';
 import type { HookTarget } from '#plan/node/snapshot.ts';
 import type { LocalConnection } from '#plan/shared/local-connections.ts';
@@ -188,6 +188,8 @@ export interface VolumeStore {
    * `conflict` if a unit uses it.
    */
   remove(name: string): Promise<boolean>;
+  /** The disks for volumes. Absent if the engine has none. Never rejects. */
+  pools?(): Promise<NonNullable<Node['pools']>>;
 }
 
 /** A named volume of an engine. */
@@ -197,6 +199,8 @@ export interface EngineVolume {
   isOwn: boolean;
   /** Its directory; absent if the engine is on another machine. */
   path?: string;
+  /** Absent on the engine's own disk. */
+  pool?: string;
 }
 
 /** The last lines of an output, at most 64 KiB, with invalid UTF-8 replaced. `cut`: earlier lines are missing. */

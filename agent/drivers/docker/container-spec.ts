@@ -44,13 +44,18 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
 }
 
 /** They mark a volume of the cluster. */
-export function volumeLabelsOf({ cluster, node }: UnitLabels): Record<string, string> {
+export function volumeLabelsOf({ cluster, node }: Pick<UnitLabels, 'cluster' | 'node'>): Record<string, string> {
   return { [labelNames.cluster]: cluster, [labelNames.node]: node };
+}
+
+/** The options of a volume whose files are in this directory. */
+export function boundTo(directory: string): Record<string, string> {
+  return { type: 'none', o: 'bind', device: directory };
 }
 
 /** An existing volume keeps its own labels. `copies`: Docker copies the image's files into it; only for a fill. */
 function volumeMount(
-  { readOnly, source, target }: UnitSpec['volumes'][number],
+  { directory, readOnly, source, target }: UnitSpec['volumes'][number] & { directory?: string },
   unit: UnitLabels,
   protectsSubmounts: boolean,
   copies = false,
@@ -61,7 +66,8 @@ function volumeMount(
   if (source.startsWith('/')) return readOnly ? { ...bind, BindOptions: submounts as NonNullable<MountSettings['BindOptions']> } : bind;
   // Without the labels, no service can mount a volume that has no name, even if it learns the one that Docker chooses.
   const labels = source === '' ? {} : volumeLabelsOf(unit);
-  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: { Name: '', Options: {} } } };
+  const driver = directory === undefined ? { Name: '', Options: {} } : { Name: 'local', Options: boundTo(directory) };
+  return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: driver } };
 }
 
 /** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
@@ -288,7 +294,7 @@ export function containerBody(
 /** A container that never starts: Docker unpacks an archive into a volume only through a container. */
 export function fillContainerBody(
   { image = '', labels }: UnitSpec,
-  volume: { source: string; target: string },
+  volume: { source: string; target: string; directory?: string },
   copies = false,
 ): ContainerCreateOptions {
   return {

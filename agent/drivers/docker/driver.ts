@@ -29,6 +29,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     sharedFiles: [pathsOf(config.data_dir).resolvConf, ...harmlessFiles],
     archives: new Archives(pathsOf(config.data_dir).archives),
     ceiling: config.policy.host_access,
+    pools: config.pools,
     pullGuard,
   });
   const logs = new DockerLogs(common);

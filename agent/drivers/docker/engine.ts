@@ -58,6 +58,8 @@ export interface DockerOptions {
   /** For volumes with `content`. */
   archives?: Archives;
   ceiling?: Ceiling;
+  /** Directories for volumes, by the name of their pool. */
+  pools?: Readonly<Record<string, string>> | undefined;
   /** Timeout of queries; default 15 s. Changes such as create and start get eight times as long. */
   timeoutMs?: number;
   /** Directory of the Docker configuration with the registry logins; default: that of the current user. */
@@ -183,7 +185,7 @@ class DockerEngine implements ContainerEngine {
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
-    this.#targets = new MountTargets(this.#ask, this.#mounts, options.filesDirectory);
+    this.#targets = new MountTargets(this.#ask, this.#mounts, this.volumes, options.filesDirectory);
     void holdOpen(options.sharedFiles ?? []);
   }
 

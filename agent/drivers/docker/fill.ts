@@ -3,7 +3,7 @@
 // No app gets a new volume that is filled only in part, also after a crash of the agent. The image does not decide where an archive goes.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { chmod, chown, opendir, readdir, rename, stat } from 'node:fs/promises';
+import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/state/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
@@ -12,7 +12,7 @@ import { PhotonError } from '#model/errors.ts';
 import { normalizePath } from '#model/path.ts';
 import { releaseVolumeCommand } from '#model/reasons/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
-import { fillContainerBody, volumeLabelsOf } from './container-spec.ts';
+import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
 import type { DockerVolumes } from './volumes.ts';
 
@@ -31,11 +31,16 @@ export class VolumeFills {
 
   /** Also ends each fill of these volumes that was interrupted. Throws `process_failed` if an archive is missing. */
   async fromArchives(spec: UnitSpec): Promise<void> {
-    for (const { content: sha256, sentFor, source: volume, target } of spec.volumes) {
+    for (const { content: sha256, hidesImage, pool, sentFor, source: volume, target } of spec.volumes) {
       if (volume.startsWith('/')) continue;
       await this.#orDiscard(volume, `fill the volume ${volume}`, async ({ marker, to }) => {
         await this.#discard(volume);
-        if (sha256 === undefined || (await exists(this.#docker.getVolume(volume)))) return removeIfPresent(marker);
+        await this.#volumes.adopt(volume);
+        if (sha256 === undefined || (await exists(this.#docker.getVolume(volume)))) {
+          await removeIfPresent(marker);
+          // Docker would create it on its own disk.
+          return hidesImage && pool !== undefined ? this.#volumes.create(volume, pool) : undefined;
+        }
         const file = await this.#archives?.find({ volume, sha256 });
         if (file === undefined)
           throw new PhotonError('process_failed', `this node has not received the files for ${target}`, { next: howToSend(sentFor) });
@@ -43,6 +48,7 @@ export class VolumeFills {
         const directory = `/.photoncloud-fill-${randomUUID()}`;
         const mount = { source: volume, target: `${directory}/${archiveRoot}` };
         await this.#docker.createVolume({ Name: marker.name });
+        await this.#volumes.create(volume, pool);
         await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount) });
         await to.putArchive(createReadStream(file), { path: directory });
         await removeIfPresent(to);
@@ -57,24 +63,31 @@ export class VolumeFills {
    * copies into another volume. To export them as an archive, it would load the image's NSS libraries as root. Call `fromArchives` first.
    */
   async fromImage(spec: UnitSpec): Promise<void> {
-    for (const { hidesImage, source: volume, target } of spec.volumes) {
+    for (const { hidesImage, pool, source: volume, target } of spec.volumes) {
       if (hidesImage || volume.startsWith('/')) continue;
       await this.#orDiscard(volume, `copy ${target} of the image into the volume ${volume}`, async ({ marker, to }) => {
         const isNew = !(await exists(this.#docker.getVolume(volume)));
         if (isNew) {
           await this.#docker.createVolume({ Name: marker.name });
-          await this.#docker.createVolume({ Name: volume, Labels: volumeLabelsOf(spec.labels) });
+          await this.#volumes.create(volume, pool);
         }
         const found = await this.#volumes.directoryOf(volume);
         const directory = found !== undefined && (await isEmpty(found)) ? found : undefined;
         if (!isNew && directory === undefined) return;
+        // A rename does not leave its file system.
+        const beside = directory !== undefined && (await this.#volumes.poolOf(volume)) ? await emptyBeside(directory) : undefined;
         // Without a source, Docker creates a volume that only this container has.
-        const mount = { source: directory === undefined ? volume : '', target: normalizePath(target) };
+        const mount = {
+          source: directory === undefined ? volume : '',
+          target: normalizePath(target),
+          ...(beside && { directory: beside }),
+        };
         await this.#docker.createContainer({ name: to.id, ...fillContainerBody(spec, mount, true) });
         const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
         // A running container may have written to it during the copy.
-        if (directory !== undefined && filled && (await isEmpty(directory))) await moveEntries(filled.Source, directory);
+        if (directory !== undefined && filled && (await isEmpty(directory))) await moveEntries(beside ?? filled.Source, directory);
         await removeIfPresent(to);
+        if (beside) await rm(beside, { recursive: true });
         if (isNew) await marker.remove();
       });
     }
@@ -90,7 +103,9 @@ export class VolumeFills {
   async #discard(volume: string): Promise<void> {
     const { marker, to } = this.#partsOf(volume);
     await removeIfPresent(to);
-    if ((await exists(marker)) && (await this.#volumes.isOwn(volume))) await this.#docker.getVolume(volume).remove();
+    if (!(await exists(marker))) return;
+    await this.#volumes.adopt(volume);
+    if (await this.#volumes.isOwn(volume)) await this.#volumes.remove(volume);
   }
 
   async #orDiscard(volume: string, what: string, work: (parts: Parts) => Promise<void>): Promise<void> {
@@ -123,6 +138,14 @@ async function isEmpty(path: string): Promise<boolean> {
   } finally {
     await directory?.close();
   }
+}
+
+async function emptyBeside(directory: string): Promise<string> {
+  const path = `${directory}.image`;
+  await rm(path, { recursive: true, force: true });
+  await mkdir(path);
+  await chmod(path, 0o755);
+  return path;
 }
 
 /** A rename opens nothing and follows no link, whatever an app has put there. */

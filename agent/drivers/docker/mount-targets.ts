@@ -17,6 +17,7 @@ import { engineError } from './errors.ts';
 import { type ContainerMounts, isFileOfVolume } from './mounts.ts';
 import { joinedOf } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
+import type { DockerVolumes } from './volumes.ts';
 import { harmlessFiles } from '#plan/access/host-access.ts';
 
 interface Mount extends TargetMount {
@@ -35,13 +36,15 @@ const sharedDirectory = '/run/photoncloud-shared-volumes';
 export class MountTargets {
   readonly #docker: Docker;
   readonly #mounts: ContainerMounts;
+  readonly #volumes: DockerVolumes;
   readonly #filesDirectory: string;
   /** The last create or start, by the name of a volume. */
   readonly #turns = new Map<string, Promise<unknown>>();
 
-  constructor(docker: Docker, mounts: ContainerMounts, filesDirectory: string) {
+  constructor(docker: Docker, mounts: ContainerMounts, volumes: DockerVolumes, filesDirectory: string) {
     this.#docker = docker;
     this.#mounts = mounts;
+    this.#volumes = volumes;
     this.#filesDirectory = filesDirectory;
   }
 
@@ -121,6 +124,11 @@ export class MountTargets {
       );
       if (ofUsers !== undefined) return unsafe(`its ${ofUsers}`, undefined);
       if (oldRunc === undefined) return undefined;
+      // Docker mounts the directory in a pool at its own one only during the start.
+      for (const mount of mounts) {
+        const directory = mount.volume === undefined ? undefined : await this.#volumes.directoryOf(mount.volume);
+        if (directory !== undefined) mount.source = directory;
+      }
       const ofTargets = await targetProblem(mounts, {
         linkAt: async (mount, path) => {
           const directory = mount ? mount.source : root;

@@ -1,6 +1,6 @@
 // Named volumes of the Docker engine.
 // Guarantees: a container gets another program's volume only as an external one. Deletes only volumes that this node's agent has created,
-// and none that a container uses, running or not.
+// and none that a container uses, running or not. A volume in a pool is one that Docker binds to its directory there.
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -11,12 +11,18 @@ import { volumePrefixOf } from '#model/slot-volumes.ts';
 import type { EngineVolume, UnitSpec, VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { checkMounted } from '#agent/drivers/host-paths.ts';
-import { labelsOf } from './container-spec.ts';
+import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
+import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from './errors.ts';
+import { checkPlace, checkPool, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
+
+const poolLabel = 'photoncloud.pool';
 
 export interface DockerVolumesOptions {
   clusterId: string;
   nodeId: string;
+  /** Directories, by the name of their pool. */
+  pools?: Readonly<Record<string, string>> | undefined;
   /** Host name of the engine's machine. */
   host: () => Promise<string | undefined>;
 }
@@ -24,12 +30,47 @@ export interface DockerVolumesOptions {
 export class DockerVolumes implements VolumeStore {
   readonly #docker: Docker;
   readonly #options: DockerVolumesOptions;
+  readonly #pools: Pools;
+  #engineDirectory: string | undefined;
   /** New volumes that have no mark yet. Docker lists their container before that. */
   readonly #unmarked = new Set<string>();
 
   constructor(docker: Docker, options: DockerVolumesOptions) {
     this.#docker = docker;
     this.#options = options;
+    this.#pools = new Pools(options.pools ?? {}, options.clusterId);
+  }
+
+  async pools(): Promise<Pool[]> {
+    const ask = async (): Promise<string | undefined> => {
+      const { DockerRootDir: root, Name: host } = (await this.#docker.info()) as { DockerRootDir?: string; Name?: string };
+      return root !== undefined && host === hostname() ? join(root, 'volumes') : undefined;
+    };
+    this.#engineDirectory ??= await ask().catch(() => undefined);
+    return this.#pools.measure(this.#engineDirectory);
+  }
+
+  /** Creates an empty volume, unless it exists, in whichever pool. Throws `mount_missing` and `process_failed`. */
+  async create(name: string, pool = defaultPool): Promise<void> {
+    await this.adopt(name);
+    if (!(await this.#inspect(name))) await this.#register(name, pool === defaultPool ? undefined : await this.#pools.create(name, pool));
+  }
+
+  /** Gives Docker a volume again whose files are still in a pool, as after `docker volume rm` or a new installation. */
+  async adopt(name: string): Promise<void> {
+    const place = await this.#pools.find(name);
+    if (place && !(await this.#inspect(name))) await this.#register(name, place);
+  }
+
+  async #register(name: string, place: Place | undefined): Promise<void> {
+    const { clusterId: cluster, nodeId: node } = this.#options;
+    const labels = { ...volumeLabelsOf({ cluster, node }), ...(place && { [poolLabel]: place.pool }) };
+    await this.#docker.createVolume({ Name: name, Labels: labels, ...(place && { DriverOpts: boundTo(place.directory) }) });
+  }
+
+  /** Undefined if the volume is missing, or on Docker's own disk. */
+  async poolOf(name: string): Promise<string | undefined> {
+    return placeOf(await this.#inspect(name))?.pool;
   }
 
   list(names: ReadonlySet<string>): Promise<EngineVolume[]> {
@@ -40,11 +81,16 @@ export class DockerVolumes implements VolumeStore {
     try {
       const [{ Volumes: volumes }, host] = await Promise.all([this.#docker.listVolumes(), this.#options.host()]);
       return volumes
-        .map((volume) => ({
-          name: volume.Name,
-          isOwn: this.#isOwn(volume),
-          ...(host === hostname() && { path: volume.Mountpoint }),
-        }))
+        .map((volume) => {
+          const place = placeOf(volume);
+          const path = place?.directory ?? volume.Mountpoint;
+          return {
+            name: volume.Name,
+            isOwn: this.#isOwn(volume),
+            ...(host === hostname() && { path }),
+            ...(place && { pool: place.pool }),
+          };
+        })
         .filter(isSelected);
     } catch (error) {
       throw engineError(error, 'list the volumes');
@@ -78,8 +124,12 @@ export class DockerVolumes implements VolumeStore {
   async remove(name: string): Promise<boolean> {
     const volume = this.#docker.getVolume(name);
     try {
-      if (!this.#isOwn(await volume.inspect())) throw notOwn(name);
+      const found = await volume.inspect();
+      if (!this.#isOwn(found)) throw notOwn(name);
+      const place = placeOf(found);
+      if (place) await checkPool(place.pool, poolPathOf(place));
       await volume.remove();
+      if (place) await removePlace(place);
       return true;
     } catch (error) {
       if (error instanceof PhotonError) throw error;
@@ -100,6 +150,8 @@ export class DockerVolumes implements VolumeStore {
         next: `Create it there with docker volume create ${name}, or choose its node with placement`,
       });
     const { device = '', o: options = '' } = found?.Options ?? {};
+    const place = placeOf(found);
+    if (place && labelsOf(found?.Labels).cluster === this.#options.clusterId) return checkPlace(place);
     if (isExternal && /\br?bind\b/.test(options) && device.startsWith('/')) await checkMounted({ field: 'volumes', path: device });
     if (isExternal || !found) return undefined;
     if (isPlain(found) && labelsOf(found.Labels).cluster === this.#options.clusterId) return found.Mountpoint;
@@ -114,9 +166,11 @@ export class DockerVolumes implements VolumeStore {
     return found !== undefined && this.#isOwn(found);
   }
 
-  /** Undefined if the volume is missing, if Docker mounts something there, or if Docker runs on another machine. */
+  /** Undefined if the volume is missing, if Docker mounts something else there, or if Docker runs on another machine. Throws `mount_missing`. */
   async directoryOf(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
+    const place = placeOf(found);
+    if (place) return checkPlace(place);
     return found && isPlain(found) && (await this.#options.host()) === hostname() ? found.Mountpoint : undefined;
   }
 
@@ -132,6 +186,12 @@ export class DockerVolumes implements VolumeStore {
     const { cluster, node } = labelsOf(labels);
     return cluster === clusterId && node === nodeId;
   }
+}
+
+/** Docker's record counts, not the configuration: the data stays where it is if a pool gets another path. */
+function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefined {
+  const [pool, directory] = [volume?.Labels?.[poolLabel], volume?.Options?.['device']];
+  return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
 }
 
 function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspectInfo): boolean {

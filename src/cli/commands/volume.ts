@@ -77,6 +77,7 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
   const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
   const lines = [
     ['Node', row.node_id],
+    ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
     ['Size', size],
     ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
     ['Data of', dataOf.join(', ') || 'no service'],

@@ -203,6 +203,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   disk_full: 'free disk space on the node',
   no_space: 'free disk space on the node',
   disk_read_only: 'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
+  pool_unmounted: 'mount its disk on the node, or remove the pool from [pools] in node-agent.toml',
   disk_low:
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   address_gone: ({ edit }) =>

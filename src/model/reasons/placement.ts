@@ -1,4 +1,5 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
+import { bytesText } from '#model/bytes.ts';
 import { row } from './row.ts';
 
 export const placementReasons = {
@@ -74,6 +75,14 @@ export const placementReasons = {
       ];
       return `${node} has too little room: ${lacks.join('; ')}`;
     },
+  ),
+  pool_unknown: row({ node: 'text', pool: 'text' }, ({ node, pool }) => `${node} has no pool ${pool}`),
+  pool_unmounted: row({ node: 'text', pool: 'text' }, ({ node, pool }) => `the pool ${pool} of ${node} is not mounted`),
+  /** In bytes. `free`: at most the size of the pool, less the stated sizes of its volumes. */
+  pool_full: row(
+    { node: 'text', pool: 'text', free: 'number?', needed: 'number?' },
+    ({ node, pool, free, needed }) =>
+      `the pool ${pool} of ${node} has too little room: ${bytesText(free)} free, ${bytesText(needed)} desired`,
   ),
   node_full: row(
     { node: 'text', instances: 'number', max_per_node: 'number' },

@@ -53,6 +53,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     policy: 'agent',
     trusted_cas: 'agent',
     images: 'agent',
+    pools: 'agent',
     volumes: 'agent',
     unrecorded_volumes: 'controller',
     volumes_epoch: 'agent',

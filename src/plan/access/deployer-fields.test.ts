@@ -22,6 +22,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.args run.env run.volumes.target run.volumes.local run.host_port run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
+      run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares

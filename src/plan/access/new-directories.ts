@@ -20,6 +20,19 @@ export function mountPointsIn(table: string): string[] {
   });
 }
 
+/** Those of the mount points that have a branch of a mergerfs union in /etc/fstab with this path. A branch may be a pattern. */
+export function branchesOf(table: string, path: string, points: readonly string[]): string[] {
+  return table.split('\n').flatMap((line) => {
+    const [device = '', , type = ''] = line.trim().split(/\s+/);
+    if (!/^(fuse\.)?mergerfs$/.test(type) || !mountPointsIn(line).some((point) => isWithin(path, point))) return [];
+    return device.split(':').flatMap((branch) => {
+      const names = normalizePath(branch.replace(/=.*/, '')).split('/');
+      const patterns = names.map((name) => new RegExp(`^${name.replaceAll(/[.+^$(){}|\\]/g, '\\$&').replaceAll(/[*?]/g, '.$&')}$`));
+      return points.filter((point) => point.split('/').every((name, at) => patterns[at]?.test(name)));
+    });
+  });
+}
+
 /** The mount point of a mount unit or an automount unit of systemd. */
 export function mountPointOfUnit(unit: string): string | undefined {
   const point = [...unit.matchAll(/^\s*Where\s*=\s*(\/.*?)\s*$/gm)].at(-1)?.[1];

@@ -10,6 +10,7 @@ import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/acti
 import { ClusterUsage } from './placement/cluster-usage.ts';
 import type { Fleet } from './placement/node-usage.ts';
 import { type Hold, holdsOf } from '#plan/volumes/holds.ts';
+import { DiskClaims } from '#plan/volumes/pools.ts';
 import { SharedVolumes } from '#plan/volumes/shared.ts';
 import { indexInvalid, type InvalidIndex } from './state/invalid-records.ts';
 import { type NodeView, type NodeViews, viewNodes } from './nodes/node-health.ts';
@@ -34,6 +35,7 @@ export interface PlanContext {
   reserved: Reserved;
   quotas: StackQuotas;
   holds: readonly Hold[];
+  disks: DiskClaims;
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
   /** The other services that `run.join` connects with this one. */
@@ -65,6 +67,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     reserved: reservedIn(snapshot.tables),
     quotas: new StackQuotas(snapshot.tables),
     holds: holdsOf(snapshot.tables),
+    disks: new DiskClaims(snapshot.tables),
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
     joinedWith: (service) => groups.get(service) ?? [],

@@ -362,13 +362,14 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
 
 function volumesOf(run: ResolvedRun, { service, slot }: Assignment): UnitSpec['volumes'] {
   return runOfSlot(run, slot).volumes.map(
-    ({ content, external, file, must_exist: mustExist, origin, read_only: readOnly, source, target }) => ({
+    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, source, target }) => ({
       source,
       target,
       readOnly,
       ...(external && { isExternal: true }),
       ...(mustExist && { mustExist }),
       ...(file && { isFile: true }),
+      ...(pool && { pool }),
       ...((origin ?? content) && { hidesImage: true }),
       ...(content && { content }),
       ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${slot ?? 0}` } }),

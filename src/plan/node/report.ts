@@ -255,6 +255,7 @@ export interface NodeFacts {
   apiPort?: number;
   /** Ids of the images that people have pushed. */
   images?: readonly string[];
+  pools?: NodeReport['pools'];
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
   volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
@@ -271,6 +272,7 @@ export const agentConditions = [
   'disk_full',
   'disk_low',
   'disk_read_only',
+  'pool_unmounted',
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
@@ -395,6 +397,7 @@ export function nodeReport(
     ...(caddy && { caddy }),
     ...(streams && { streams }),
     ...facts.volumes,
+    ...(facts.pools?.length && { pools: facts.pools }),
     ...(trusted && { trusted_cas: trusted }),
     ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
     ...(conditions.length > 0 && { conditions }),

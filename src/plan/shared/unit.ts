@@ -95,6 +95,8 @@ interface UnitVolume {
   /** A named volume that the cluster did not create. */
   isExternal?: boolean;
   mustExist?: boolean;
+  /** For a named volume that does not exist yet. */
+  pool?: string;
   /** The container sees only the single file of a named volume. */
   isFile?: boolean;
   /** The engine copies no files of the image into it. */

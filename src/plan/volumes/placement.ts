@@ -14,6 +14,7 @@ import { sameJson } from '#model/json.ts';
 import type { RecordWrite } from '#plan/cluster/state/actions.ts';
 import { absent, planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
 import { whyDataMayExist } from './unrecorded.ts';
 
@@ -143,7 +144,8 @@ function isDeleted({ nodes }: PlanContext, id: string): boolean {
 }
 
 /** The write that records which node has the data of a new assignment. It belongs in the assignment's transaction. */
-export function volumeWrites(context: PlanContext, { node_id: node, run, service, slot }: Assignment): RecordWrite[] {
+export function volumeWrites(context: PlanContext, assignment: Assignment): RecordWrite[] {
+  const { node_id: node, run, service, slot } = assignment;
   if (slot === undefined || dataVolumes(run).length === 0) return [];
   const { nowMs, tables } = context.snapshot;
   const key = context.key('volume', service, String(slot));
@@ -155,10 +157,13 @@ export function volumeWrites(context: PlanContext, { node_id: node, run, service
   const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-mostSources);
   const placed = dataVolumes(run).flatMap(({ origin, source }) => (origin === undefined ? [] : [[origin, source] as const]));
   const origins = Object.entries({ ...existing?.origins, ...Object.fromEntries(placed) }).filter(([, source]) => sources.includes(source));
-  if (existing && sameJson(existing.sources, sources) && placed.every(([origin, source]) => existing.origins?.[origin] === source))
-    return [];
+  const disks = recordedDisks(existing, assignment, sources);
+  const hasOrigins = placed.every(([origin, source]) => existing?.origins?.[origin] === source);
+  if (existing && sameJson([existing.sources, existing.disks ?? {}], [sources, disks ?? {}]) && hasOrigins) return [];
+  const { disks: _disks, ...kept } = existing ?? {};
   const record: Volume = {
-    ...existing,
+    ...kept,
+    ...(disks && { disks }),
     service,
     slot: String(slot),
     node_id: node,

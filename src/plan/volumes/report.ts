@@ -7,6 +7,8 @@ export interface NodeVolume {
   source: string;
   /** Whether the agent has created it, and so may delete it. */
   is_own: boolean;
+  /** Absent on the engine's own disk. */
+  pool?: string;
   /** Space on the disk; absent if it is not measured yet, or can't be. */
   size_bytes?: number;
   measured_at?: string;
@@ -15,12 +17,19 @@ export interface NodeVolume {
 const longestSource = 1024;
 
 /** An agent may have sent anything. */
-export function parseNodeVolume({ is_own, measured_at, size_bytes, source }: Readonly<Record<string, unknown>>): NodeVolume | undefined {
+export function parseNodeVolume({
+  is_own,
+  measured_at,
+  pool,
+  size_bytes,
+  source,
+}: Readonly<Record<string, unknown>>): NodeVolume | undefined {
   if (typeof source !== 'string' || source === '' || source.length > longestSource) return undefined;
   const isSize = typeof size_bytes === 'number' && Number.isFinite(size_bytes) && size_bytes >= 0;
   return {
     source,
     is_own: is_own === true,
+    ...(typeof pool === 'string' && /^[a-z0-9-]{1,63}$/.test(pool) && { pool }),
     ...(isSize && { size_bytes }),
     ...(typeof measured_at === 'string' && parseTimestamp(measured_at) !== undefined && { measured_at }),
   };

@@ -6,7 +6,7 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { NodeVolume } from './report.ts';
 
 /** One volume on one node. */
-export interface VolumeRow extends Partial<Pick<NodeVolume, 'measured_at' | 'size_bytes'>> {
+export interface VolumeRow extends Partial<Pick<NodeVolume, 'measured_at' | 'pool' | 'size_bytes'>> {
   /** Its name, or the path of a directory of the machine. */
   volume: string;
   node_id: string;

@@ -41,7 +41,7 @@ export function whyNoNode(
   if (!spec) return undefined;
   const fleet = why.context.fleet();
   const tie = slot === undefined ? undefined : tieOf(why, service, slot);
-  const request = requestOf(service, spec, { slot: slot ?? 0, boundTo: tie?.node });
+  const request = requestOf(service, spec, { slot: slot ?? 0, boundTo: tie?.node, claims: why.context.disks });
   const search: NodeSearch = { fleet, request, leave: tie?.leave };
   const refusals = refusalsOf(search);
   const texts: string[] = [];

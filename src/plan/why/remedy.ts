@@ -29,6 +29,7 @@ const order: readonly PlacementFilter[] = [
   'image',
   'ports',
   'resources',
+  'disks',
   'max_per_node',
   'driver',
   'policy',
@@ -84,6 +85,8 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
       return adviceOnPorts(why, nodes, search);
     case 'resources':
       return `free capacity on ${id}, add a node, or lower resources`;
+    case 'disks':
+      return adviceOnPools(nodes, search);
     case 'max_per_node':
       return 'add a node, raise placement.max_per_node, or lower replicas';
   }
@@ -98,6 +101,15 @@ function adviceOnNodes(nodes: readonly NodeView[]): string {
   if (kept) return `let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
   const [node] = nodes as [NodeView];
   return `repair ${node.id}, which ${whyNotPlaceable(node)}: photoncloud-ctl why node/${node.id}`;
+}
+
+function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
+  const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
+  const { code, id, pool } =
+    lacks.find((one) => one.code === 'pool_unmounted') ?? lacks.find((one) => one.code === 'pool_full') ?? lacks[0] ?? {};
+  if (code === 'pool_unmounted') return `mount the disk of the pool ${pool} on ${id}`;
+  if (code === 'pool_full') return `free space in the pool ${pool} of ${id}, add a node, or lower size_bytes of the volume`;
+  return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
 }
 
 function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string {

@@ -2,7 +2,7 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { normalizePath } from '#model/path.ts';
-import { mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
+import { branchesOf, mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/access/new-directories.ts';
 
 /** Those of the administrator. A distribution also ships units that it does not use, such as tmp.mount. */
 const unitDirectories = ['/etc/systemd/system', '/run/systemd/system', '/usr/local/lib/systemd/system'];
@@ -28,8 +28,7 @@ export function readMounts(): Promise<string> {
  * mount counts that has covered them since. Throws if a table can't be read.
  */
 export async function unmountedDiskOf(paths: readonly string[], table = '/etc/fstab', before?: string): Promise<string | undefined> {
-  const listed = mountPointsIn(await unlessMissing(readFile(table, 'utf8'), ''));
-  const points = [...listed, ...(await Promise.all(unitDirectories.map(pointsOfUnits))).flat()];
+  const points = await expectedPoints(await unlessMissing(readFile(table, 'utf8'), ''));
   const now = await readMounts();
   // Resolving a mounted point could hang with its server.
   const isListed = new Set(mountPointsIn(now));
@@ -50,6 +49,21 @@ export function missingMountAbove(paths: readonly string[], before?: string): Pr
 export async function missingMountOf(path: string): Promise<string | undefined> {
   await stat(`${path}/.`).catch(() => undefined);
   return missingMountAbove([normalizePath(path), await resolved(normalizePath(path))]);
+}
+
+/** The missing mount of a branch, if /etc/fstab has a mergerfs union with this path: the union would show only a part of its files. */
+export async function missingBranchOf(path: string): Promise<string | undefined> {
+  const table = await readFile('/etc/fstab', 'utf8').catch(() => '');
+  const branches = branchesOf(table, await resolved(normalizePath(path)), await expectedPoints(table));
+  for (const branch of branches) {
+    const point = await missingMountOf(branch);
+    if (point !== undefined) return point;
+  }
+  return undefined;
+}
+
+async function expectedPoints(table: string): Promise<string[]> {
+  return [...mountPointsIn(table), ...(await Promise.all(unitDirectories.map(pointsOfUnits))).flat()];
 }
 
 /** Without the links in the part that exists. */

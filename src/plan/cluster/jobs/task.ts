@@ -126,7 +126,7 @@ function place(
   { revision, spec }: InstanceSpec,
   home: Home | undefined,
 ): Placement {
-  const request = requestOf(service, spec, { slot: index });
+  const request = requestOf(service, spec, { slot: index, claims: context.disks });
   const placer = placers.get(revision) ?? new Placer(context.fleet(), request);
   placers.set(revision, placer);
   if (!home || !('node' in home)) return placer.place(request);

@@ -132,6 +132,19 @@ export const filters = {
     },
     relax: (search) => changeRequest(search, { resources: {} }),
   },
+  disks: {
+    scope: 'instance',
+    fits: ({ node }, { claims, disks }) => !claims.lackOn(node, disks),
+    lack: ({ claims, disks }, refused) => {
+      const pools = refused.map(({ node }) => claims.lackOn(node, disks)?.pool);
+      return `have room in the pool ${[...new Set(pools)].sort().join(' or ')}`;
+    },
+    explain: ({ node, view }, { claims, disks }) => {
+      const { code, ...lack } = claims.lackOn(node, disks) ?? { code: 'pool_unknown', pool: '' };
+      return reasonOf(code, { node: view.id, ...lack });
+    },
+    relax: (search) => changeRequest(search, { disks: {} }),
+  },
   max_per_node: {
     scope: 'instance',
     fits: (_use, { placement: { max_per_node: most } }, same) => most === undefined || same < most,

@@ -185,6 +185,7 @@ export class Placer {
       machinePortsOf(request.run),
       request.run.network,
       request.run.image,
+      request.disks,
       meshMode,
       ownPorts,
       upstreams,

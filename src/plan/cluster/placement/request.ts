@@ -2,6 +2,7 @@
 import { hostPortsOf, meshModeOf } from '#model/defaults.ts';
 import { driverOfRun } from '#model/drivers.ts';
 import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/generated.ts';
+import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
 
 /** The input of the placer for one instance. */
 export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' | 'protocol'> {
@@ -11,6 +12,9 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   run: Run;
   placement: NonNullable<Service['placement']>;
   resources: Resources;
+  /** Its volumes that state a pool or a size, and the volumes that the nodes have. */
+  disks: Disks;
+  claims: DiskClaims;
   /** Their fixed ports, and that of `run`, are on the node's app_addr, or on its ip if there is no sidecar. */
   extra_ports: readonly ExtraPort[];
   meshMode: 'agent' | 'none';
@@ -32,7 +36,13 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
 export function requestOf(
   service: Service,
   spec: ServiceRevision['spec'],
-  { slot, boundTo, isPatient = false, replaces = [] }: Pick<PlacementRequest, 'slot'> & Partial<PlacementRequest>,
+  {
+    slot,
+    boundTo,
+    claims = new DiskClaims({ volumes: new Map() }),
+    isPatient = false,
+    replaces = [],
+  }: Pick<PlacementRequest, 'slot'> & Partial<PlacementRequest>,
 ): PlacementRequest {
   const { extra_ports = [], resources = {}, run } = spec;
   const meshMode = meshModeOf(service);
@@ -46,6 +56,8 @@ export function requestOf(
     protocol: spec.protocol,
     placement: service.placement ?? {},
     resources,
+    disks: disksOf(run, slot),
+    claims,
     extra_ports,
     meshMode,
     ownPorts: ports - hostPortsOf(spec).length + (meshMode === 'agent' ? ports : 0),

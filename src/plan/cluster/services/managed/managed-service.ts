@@ -156,13 +156,14 @@ function stayingNodes({ instances }: ServiceParts): Map<number, string> {
 
 /** What the next instance of a slot needs from a node. */
 export function requestFor(
-  { decision, parts, service, slotNodes }: ManagedService,
+  { context, decision, parts, service, slotNodes }: ManagedService,
   slot: number,
   more: Pick<Partial<PlacementRequest>, 'boundTo' | 'isPatient'> = {},
 ): PlacementRequest {
   const replaced = parts.instances.filter((view) => view.record.slot === slot && exists(view) && !view.isEnding);
   return requestOf(service, decision.target.spec, {
     slot,
+    claims: context.disks,
     replaces: replaced.map((view) => view.node.id),
     ...more,
     ...(slotNodes && { boundTo: slotNodes.get(slot), isPatient: false }),

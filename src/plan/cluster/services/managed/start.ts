@@ -13,6 +13,7 @@ import { Placer } from '#plan/cluster/placement/placer.ts';
 import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
+import { disksOf } from '#plan/volumes/pools.ts';
 import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -306,6 +307,7 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
   };
   const assignment = managedAssignment(use, target, instance);
   if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
+  context.disks.add(use.view.id, disksOf(assignment.run, slot));
   const key = context.key('instance', service.name, instance.instance_id);
   const assignmentKey = context.key('assignment', use.view.id, service.name, instance.instance_id);
   planAction(context, 'instance_create', key, `${reason}; placed on ${use.view.id}`, [

@@ -1,0 +1,113 @@
+// The directories of volumes in the pools of this machine: `POOL/photoncloud/CLUSTER/VOLUME/_data`.
+// Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have made.
+import { chmod, rename, stat, statfs } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { checkMounted, withHostPath } from '#agent/drivers/host-paths.ts';
+import { PhotonError } from '#model/errors.ts';
+import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { missingBranchOf } from '#platform/system/fstab.ts';
+
+/** The directory of a volume, and its pool. */
+export interface Place {
+  pool: string;
+  directory: string;
+}
+
+const field = 'volumes';
+
+export class Pools {
+  readonly #paths: ReadonlyMap<string, string>;
+  readonly #clusterId: string;
+
+  /** `paths`: by the name of the pool. */
+  constructor(paths: Readonly<Record<string, string>>, clusterId: string) {
+    this.#paths = new Map(Object.entries(paths));
+    this.#clusterId = clusterId;
+  }
+
+  /** `engineDirectory`: of the default pool; undefined if it is on another machine. Never rejects. */
+  async measure(engineDirectory: string | undefined): Promise<Pool[]> {
+    const own = engineDirectory === undefined ? [] : await spaceOf(defaultPool, engineDirectory).catch(() => []);
+    const others = [...this.#paths].map(([name, path]) =>
+      checkPool(name, path)
+        .then(() => spaceOf(name, path))
+        .catch(() => ({ name })),
+    );
+    return [own, ...(await Promise.all(others))].flat();
+  }
+
+  /** The directory that a volume has in any mounted pool. */
+  async find(volume: string): Promise<Place | undefined> {
+    for (const pool of this.#paths.keys()) {
+      const place = this.#placeOf(volume, pool);
+      if (await checkPlace(place).then(Boolean, () => false)) return place;
+    }
+    return undefined;
+  }
+
+  /** Throws `mount_missing` and `process_failed`. */
+  async create(volume: string, pool: string): Promise<Place> {
+    const place = this.#placeOf(volume, pool);
+    await checkPool(pool, poolPathOf(place));
+    // The users of the machine must reach neither the data nor setuid files of apps.
+    await inDirectory(join(place.directory, '../..'), true, (held) => chmod(held, 0o700));
+    await inDirectory(place.directory, true, () => Promise.resolve());
+    return place;
+  }
+
+  #placeOf(volume: string, pool: string): Place {
+    const path = this.#paths.get(pool);
+    if (path !== undefined) return { pool, directory: join(path, 'photoncloud', this.#clusterId, volume, '_data') };
+    throw new PhotonError('process_failed', `could not create the volume ${volume}: this node has no pool ${pool}`, {
+      next: "Add it to [pools] in the agent's configuration, or correct the pool of the volume",
+    });
+  }
+}
+
+/** Returns its directory. Throws `mount_missing`, or `process_failed` if the directory is missing. */
+export async function checkPlace(place: Place): Promise<string> {
+  await checkPool(place.pool, poolPathOf(place));
+  return inDirectory(place.directory, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {
+    if ((error.cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
+    throw new PhotonError('mount_missing', `${field}: the pool ${place.pool} lacks the data of a volume: ${place.directory} is missing`, {
+      next: 'Mount the disk that has it. If the data is lost, restore a backup, or delete the volume',
+    });
+  });
+}
+
+/** Deletes the directory with its data. No container may use it. */
+export async function removePlace({ directory }: Place): Promise<void> {
+  const [own, deleted] = [dirname(directory), `${directory}.deleted`];
+  // After a crash, the rest of the files must not count as the volume.
+  await rename(directory, deleted).catch(() => undefined);
+  await inDirectory(dirname(own), true, (held) =>
+    runProgram('rm', ['-rf', '--one-file-system', '--', held + own.slice(dirname(own).length)]),
+  );
+}
+
+export function poolPathOf({ directory }: Place): string {
+  return join(directory, '../../../..');
+}
+
+/** Throws `mount_missing`. */
+export async function checkPool(pool: string, path: string): Promise<void> {
+  await checkMounted({ field, path });
+  const branch = await missingBranchOf(path);
+  const [found, root] = await Promise.all([stat(path).catch(() => undefined), stat('/')]);
+  // A disk that a person unlocks and mounts may be in no table.
+  if (branch === undefined && found?.isDirectory() && found.dev !== root.dev) return;
+  throw new PhotonError('mount_missing', `${field}: the pool ${pool} needs ${branch ?? path}, which is not mounted`, {
+    next: 'Mount it on the node. The agent then starts the app',
+    facts: { path: branch ?? path },
+  });
+}
+
+function inDirectory<T>(path: string, creates: boolean, use: (held: string) => Promise<T>): Promise<T> {
+  return withHostPath({ kind: 'write', path, field, creates }, undefined, ({ held }) => use(held));
+}
+
+async function spaceOf(name: string, path: string): Promise<Pool> {
+  const { bavail, blocks, bsize } = await statfs(path);
+  return { name, size_bytes: blocks * bsize, free_bytes: bavail * bsize };
+}

@@ -1,0 +1,121 @@
+// The disks of a node on which volumes are created, and the space that volumes claim there. Pure.
+// Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for later.
+import { runOfSlot } from '#model/defaults.ts';
+import type { Assignment, Node, Run, Volume } from '#model/generated.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+
+/** The engine's own disk: the pool of a volume that names none. */
+export const defaultPool = 'default';
+
+/** Pool and size of volumes, by name. */
+export type Disks = NonNullable<Volume['disks']>;
+export type Pool = NonNullable<Node['pools']>[number];
+
+/** What the volumes of a slot state about their disks. */
+export function disksOf(run: Pick<Run, 'volumes'> | undefined, slot?: number): Disks {
+  const stated = (runOfSlot(run, slot)?.volumes ?? []).filter(({ pool, size_bytes: size }) => pool !== undefined || size !== undefined);
+  return Object.fromEntries(
+    stated.map(({ pool, size_bytes, source }) => [source, { ...(pool && { pool }), ...(size_bytes && { size_bytes }) }]),
+  );
+}
+
+/** The disks of a record after an assignment has started on its node: sizes follow the service, pools do not. */
+export function recordedDisks(existing: Volume | undefined, { run, slot }: Assignment, sources: readonly string[]): Disks | undefined {
+  const stated = new Map(Object.entries(disksOf(run, slot)));
+  const mounted = new Set(runOfSlot(run, slot)?.volumes?.map(({ source }) => source));
+  const before = new Map(Object.entries(existing?.disks ?? {}));
+  return collect(sources, (source) => ({
+    pool: (existing?.sources.includes(source) ? before : stated).get(source)?.pool,
+    size: (mounted.has(source) ? stated : before).get(source)?.size_bytes,
+  }));
+}
+
+/** The disks for the volumes of a record on another node: what its service asks for now, or else what they had. */
+export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, record: Volume): Disks | undefined {
+  const mounted = runOfSlot(services.get(record.service)?.record.run, Number(record.slot))?.volumes ?? [];
+  const before = new Map(Object.entries(record.disks ?? {}));
+  return collect(record.sources, (source) => {
+    const { pool, size_bytes: size } = mounted.find((one) => one.source === source) ?? before.get(source) ?? {};
+    return { pool, size };
+  });
+}
+
+function collect(sources: readonly string[], diskOf: (source: string) => { pool?: string | undefined; size?: number | undefined }) {
+  const entries = sources.flatMap((source): [string, Disks[string]][] => {
+    const { pool, size } = diskOf(source);
+    return pool === undefined && size === undefined ? [] : [[source, { ...(pool && { pool }), ...(size && { size_bytes: size }) }]];
+  });
+  return entries.length > 0 ? Object.fromEntries(entries) : undefined;
+}
+
+/** Why a node can't take new volumes: it lacks the pool, the mount of the pool, or room. */
+interface PoolLack {
+  code: 'pool_unknown' | 'pool_unmounted' | 'pool_full';
+  pool: string;
+  free?: number;
+  needed?: number;
+}
+
+/** The volumes on each node, including those that a plan adds. Reads the records only if a volume states a pool or a size. */
+export class DiskClaims {
+  readonly #tables: Pick<ClusterTables, 'volumes'>;
+  #byNode: Map<string, Map<string, Disks[string]>> | undefined;
+
+  constructor(tables: Pick<ClusterTables, 'volumes'>) {
+    this.#tables = tables;
+  }
+
+  add(nodeId: string, disks: Disks): void {
+    for (const [source, disk] of Object.entries(disks)) if (!this.#on(nodeId).has(source)) this.#on(nodeId).set(source, disk);
+  }
+
+  /** Undefined if the node has room for those of the volumes that it does not have yet. */
+  lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
+    const added = Object.entries(disks).flatMap(([source, disk]) => (this.#on(id).has(source) || volumes.includes(source) ? [] : disk));
+    for (const pool of new Set(added.map((disk) => disk.pool ?? defaultPool))) {
+      const found = pools.find(({ name }) => name === pool);
+      // An engine on another machine has no known disk.
+      if (!found && pool === defaultPool) continue;
+      if (found?.free_bytes === undefined || found.size_bytes === undefined)
+        return { code: found ? 'pool_unmounted' : 'pool_unknown', pool };
+      const free = Math.max(0, Math.min(found.free_bytes, found.size_bytes - claimed([...this.#on(id).values()], pool)));
+      const needed = Math.max(claimed(added, pool), leastFreeBytes);
+      if (needed > free) return { code: 'pool_full', pool, free, needed };
+    }
+    return undefined;
+  }
+
+  #on(nodeId: string): Map<string, Disks[string]> {
+    if (!this.#byNode) {
+      this.#byNode = new Map();
+      for (const { record } of [...this.#tables.volumes.values()].flatMap((row) => [...row.values()])) {
+        const claims = this.#on(record.node_id);
+        const disks = new Map(Object.entries(record.disks ?? {}));
+        // Of services that share a volume, one may state nothing.
+        for (const source of record.sources) claims.set(source, { ...claims.get(source), ...disks.get(source) });
+      }
+    }
+    const claims = this.#byNode.get(nodeId) ?? new Map<string, Disks[string]>();
+    this.#byNode.set(nodeId, claims);
+    return claims;
+  }
+}
+
+function claimed(disks: readonly Disks[string][], pool: string): number {
+  return disks.reduce((sum, disk) => sum + ((disk.pool ?? defaultPool) === pool ? (disk.size_bytes ?? 0) : 0), 0);
+}
+
+/** A disk with less counts as full. */
+const leastFreeBytes = 64 * 1024 ** 2;
+/** Each change of free space would be a write of the node's report and of its record. */
+const noticedShare = 0.05;
+
+/** The pools to report: those of the last report, unless one has changed noticeably. */
+export function steadyPools(reported: readonly Pool[], measured: readonly Pool[]): Pool[] {
+  return measured.map((now) => {
+    const before = reported.find(({ name }) => name === now.name);
+    if (before?.free_bytes === undefined || now.free_bytes === undefined) return now;
+    const isNear = (a = 0, b = 0): boolean => Math.abs(a - b) <= Math.max(noticedShare * a, leastFreeBytes / 4);
+    return isNear(before.free_bytes, now.free_bytes) && isNear(before.size_bytes, now.size_bytes) ? before : now;
+  });
+}

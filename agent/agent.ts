@@ -117,12 +117,20 @@ class NodeAgent implements Agent {
   }
 
   async #pass({ full }: Pass): Promise<{ againInMs?: number }> {
-    const { actions, dependencies, probes, records, saved, session, snapshots } = this.#parts;
+    const { actions, dependencies, orders, probes, records, saved, session, snapshots } = this.#parts;
     const { executor } = actions;
     const reading = session.confirm(saved.desired.read(records.mirror));
     const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
     const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
-    const { snapshot } = await snapshots.make({ reading, storeOutage, full, executor, probes: probes.states(), ...reboot });
+    const { snapshot } = await snapshots.make({
+      reading,
+      storeOutage,
+      full,
+      executor,
+      probes: probes.states(),
+      marks: orders.marks(),
+      ...reboot,
+    });
     const work = localInstancesOf(snapshot);
     const pass = { reading, snapshot, work, plan: planNode(snapshot, work) };
     this.#lastPass = pass;
@@ -163,6 +171,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     interfaces.volumes,
     outputs,
     named.actions,
+    named.orders,
     metrics,
     // After `actions`, so that no action waits for the engines' warnings or for the disk.
     named.reports,

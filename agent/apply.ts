@@ -1,16 +1,20 @@
 // The handlers of all actions, one per kind.
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
-import type { AskLogin, CaddyAdmin, Engine, Signer } from '#platform/ports.ts';
+import type { AskLogin, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
 import { drainOf } from '#model/defaults.ts';
 import { PhotonError } from '#model/errors.ts';
-import type { DriverName } from '#model/generated.ts';
+import type { LoginUser } from '#api/protocol.ts';
+import type { DriverName, VolumeOrder } from '#model/generated.ts';
+import type { OrderImage } from '#model/orders.ts';
+import { policyRefusal } from '#plan/access/node-policy.ts';
 import { caddyServerPath } from '#plan/node/caddy.ts';
 import type { NodeAction } from '#plan/node/snapshot.ts';
 import { fullReference } from '#plan/shared/image.ts';
 import { caddyProcess, managedCaddy } from './caddy/caddy.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
 import { storeOf } from './drivers/engines.ts';
+import type { Marks } from './orders/marks.ts';
 import type { LocalCalls } from './packet-filter/local-calls.ts';
 import type { LocalTargets } from './packet-filter/local-targets.ts';
 import type { FilterObserver } from './packet-filter/observe.ts';
@@ -20,6 +24,7 @@ import type { NodeIdentity } from './identity/node-certificate.ts';
 import type { DiskWatch } from './state/disk-watch.ts';
 import type { TaskOutputs } from './state/job-output.ts';
 import type { AgentInterfaces } from './interfaces.ts';
+import { refused } from './policy.ts';
 import type { ServiceUsers } from './processes/service-users.ts';
 import type { SecretCache } from './secrets/cache.ts';
 import type { InstanceFiles } from './secrets/instance-files.ts';
@@ -44,6 +49,7 @@ export interface ApplyContext {
   cleaner: ImageCleaner;
   disks: DiskWatch;
   hooks: Hooks;
+  marks: Marks;
   outputs: TaskOutputs;
   /** Flags of the sidecars that depend on the packet filter. */
   sidecarNames: Map<string, { port: number; range: string }>;
@@ -76,6 +82,29 @@ export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
   return { ...unitHandlers(context), ...otherHandlers(context) };
 }
 
+async function ensureImage(
+  { cleaner, images, interfaces }: ApplyContext,
+  store: ImageStore,
+  { image, ...user }: { image: string } & LoginUser,
+  signal: AbortSignal,
+): Promise<void> {
+  const askLogin: AskLogin = async (registry) => interfaces.askLogin?.({ ...user, registry }) ?? {};
+  const { digest, pulled } = await store.ensure(image, signal, askLogin);
+  if (pulled !== undefined) await cleaner.notePulled(image, pulled);
+  await interfaces.policy.admitImage(digest, askLogin);
+  images.set(image, digest);
+}
+
+/** As `OrderTools.pullImage`. */
+export async function pullForOrder(context: ApplyContext, order: VolumeOrder, named: OrderImage, signal: AbortSignal): Promise<void> {
+  const { engines, policy } = context.interfaces;
+  const { image, image_digest: digest, service } = named;
+  const refusal = policyRefusal({ ...policy.rules(), strict: false }, { run: { image }, ...(digest && { image_digest: digest }) });
+  if (refusal) throw refused(refusal);
+  const asked = { image: digest ?? image, service, order_id: order.order_id };
+  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal);
+}
+
 function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
   const { interfaces, images, created, restarts, hooks, cleaner, secretCache, secretFiles } = context;
   const engine = (driver: DriverName): Engine => {
@@ -92,14 +121,8 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
-    ensure_image: async ({ driver, image, instance, service }, signal) => {
-      const askLogin: AskLogin = async (registry) => interfaces.askLogin?.({ service, instance_id: instance, registry }) ?? {};
-      const store = provided(engine(driver).images, 'images');
-      const { digest, pulled } = await store.ensure(image, signal, askLogin);
-      if (pulled !== undefined) await cleaner.notePulled(image, pulled);
-      await interfaces.policy.admitImage(digest, askLogin);
-      images.set(image, digest);
-    },
+    ensure_image: ({ driver, image, instance, service }, signal) =>
+      ensureImage(context, provided(engine(driver).images, 'images'), { image, service, instance_id: instance }, signal),
     fetch_secrets: async ({ instance, secrets, service }) => {
       const given = await signerOf(interfaces).secrets(service, instance);
       const values = secrets.map((id) => {

@@ -23,6 +23,7 @@ import type { LocalPolicy } from './policy.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import type { PushedImages } from './images/pushed-images.ts';
 import type { HostChecks } from './caddy/host-checks.ts';
+import type { OrderHandlers, OrderTools } from './orders/handler.ts';
 import type { Part } from './part.ts';
 
 /** Facts about the machine. */
@@ -109,6 +110,8 @@ export interface AgentInterfaces {
   unusableDisks?: () => Promise<UnusableDisk[]>;
   /** Learns which volumes are in use. */
   volumes?: Part;
+  /** The handlers of orders; without them, each order fails. */
+  openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Absent without a controller, which writes each push to the audit. */
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Port of this agent's API; absent if it serves none. */

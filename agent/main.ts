@@ -36,6 +36,7 @@ import { hasJoined, readCredentials } from './identity/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { joinCluster } from './join/join.ts';
 import type { AgentInterfaces, MachineFacts } from './interfaces.ts';
+import { openHandlers } from './orders/handlers.ts';
 import { openPolicy } from './policy.ts';
 import { createPacketFilter } from './packet-filter/nft.ts';
 import { tableOf } from '#plan/node/packet-filter/packet-filter.ts';
@@ -118,6 +119,8 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     version,
     policy,
     engines,
+    openHandlers: (tools) =>
+      openHandlers({ config, clock: systemClock, named: drivers.find((one) => one.directories)?.directories }, tools),
     processes: starter,
     prober: createProber(),
     ...(asking && { signer: createSigner(asking), controllers }),

@@ -3,7 +3,7 @@ import type { PhotonError } from '#model/errors.ts';
 import type { Guard } from '#platform/ports.ts';
 import { createEventRecorder } from '#store/events.ts';
 import { Actions } from './actions.ts';
-import type { ApplyContext } from './apply.ts';
+import { type ApplyContext, pullForOrder } from './apply.ts';
 import type { AgentConfig, AgentPaths } from './config.ts';
 import { listEngines } from './drivers/engines.ts';
 import { ListeningPorts } from './health/listening-ports.ts';
@@ -15,6 +15,8 @@ import { TrustBundle } from './identity/trust-bundle.ts';
 import { ImageCleaner } from './images/image-cleaner.ts';
 import type { AgentInterfaces } from './interfaces.ts';
 import type { AgentMetrics } from './metrics.ts';
+import { Marks } from './orders/marks.ts';
+import { Orders } from './orders/orders.ts';
 import { LocalCalls } from './packet-filter/local-calls.ts';
 import { LocalTargets } from './packet-filter/local-targets.ts';
 import { FilterObserver } from './packet-filter/observe.ts';
@@ -109,7 +111,33 @@ export function createNamedParts(wiring: Wiring) {
   const listening = new ListeningPorts({ ...common, onChange: mark });
   const snapshots = new SnapshotMaker({ context, listening, observer, revocations });
   const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
-  return { actions, context, dependencies, events, identity, listening, probes, records, reports, revocations, saved, session, snapshots };
+  const orders = createOrders(wiring, context, records);
+  return {
+    actions,
+    context,
+    dependencies,
+    events,
+    identity,
+    listening,
+    orders,
+    probes,
+    records,
+    reports,
+    revocations,
+    saved,
+    session,
+    snapshots,
+  };
+}
+
+function createOrders({ common, mark }: Wiring, context: ApplyContext, records: NodeRecords): Orders {
+  return new Orders({
+    ...common,
+    marks: context.marks,
+    mirror: () => records.mirror,
+    pullImage: ({ order, signal }, image) => pullForOrder(context, order, image, signal),
+    onChange: () => mark('orders'),
+  });
 }
 
 /** What the handlers of actions and the snapshot share. */
@@ -134,6 +162,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
+    marks: new Marks(files, paths.marks, () => mark('orders')),
     images: new Map(),
     created: new Map(),
     restarts: new Map(),

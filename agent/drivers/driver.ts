@@ -6,7 +6,7 @@ import type { LogFiles } from '#agent/processes/log-file.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/usage/usage.ts';
-import type { Clock, Engine, Log, Unit } from '#platform/ports.ts';
+import type { Clock, Engine, Log, Unit, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
 /** The images that people have pushed for this cluster. */
@@ -31,6 +31,7 @@ export interface Driver {
   /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
   openDebug(policy: LocalPolicy): FindDebugTarget;
   readonly pushes?: PushStore;
+  readonly directories?: VolumeDirectories;
   /** The directory with images and volumes; undefined if it is on another machine, or not known yet. */
   storageDirectory?(): string | undefined;
 }

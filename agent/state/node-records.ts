@@ -1,4 +1,4 @@
-// Follows this node's records in the store: its assignments, ingress table, node and liveness, the cluster's record, grants and policies.
+// Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's record, grants and policies.
 import { PhotonError } from '#model/errors.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -41,6 +41,7 @@ export class NodeRecords implements Part {
     const history = keyOf(clusterId, 'history');
     const prefixes = [
       prefixOf(clusterId, 'assignment', nodeId),
+      prefixOf(clusterId, 'volume-order', nodeId),
       prefixOf(clusterId, 'grant'),
       prefixOf(clusterId, 'policy'),
       keyOf(clusterId, 'ingress', nodeId),

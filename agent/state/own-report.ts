@@ -14,21 +14,21 @@ export interface OwnReportOptions {
   guard: () => Guard | undefined;
 }
 
-export class OwnReport<K extends 'calls' | 'tls-report'> {
+export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
   readonly #options: OwnReportOptions;
-  readonly #kind: K;
+  readonly #key: string;
   /** The record in the store; undefined if it must be read. */
   #reported: { record: RecordByKind[K] | undefined; modRevision: number } | undefined;
 
-  constructor(options: OwnReportOptions, kind: K) {
+  constructor(options: OwnReportOptions, kind: K, ...ids: string[]) {
     this.#options = options;
-    this.#kind = kind;
+    this.#key = keyOf(options.clusterId, kind, options.nodeId, ...ids);
   }
 
-  /** `next` gets the record, unless it is missing or unreadable, and returns undefined to keep it. */
-  async update(next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>): Promise<void> {
-    const { clusterId, guard, nodeId, store } = this.#options;
-    const key = keyOf(clusterId, this.#kind, nodeId);
+  /** `next` gets the record, unless it is missing or unreadable, and returns undefined to keep it. Resolves with the stored record, if known. */
+  async update(next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>): Promise<RecordByKind[K] | undefined> {
+    const { clusterId, guard, store } = this.#options;
+    const key = this.#key;
     if (!this.#reported) {
       const { kv } = await store.get(key);
       const parsed = kv && parseEntry(clusterId, kv);
@@ -37,11 +37,13 @@ export class OwnReport<K extends 'calls' | 'tls-report'> {
     const { record: before, modRevision: expect } = this.#reported;
     const record = await next(before);
     const fence = guard();
-    if (!record || !fence) return;
+    if (!record || !fence) return before;
     this.#reported = undefined;
     const [outcome] = await commit(store, [{ writes: [{ key, value: encodeRecord(record), expect }] }], { fence: [fence] });
     if (outcome?.status === 'failed') throw outcome.error;
-    if (outcome?.status === 'done') this.#reported = { record, modRevision: outcome.revision };
+    if (outcome?.status !== 'done') return undefined;
+    this.#reported = { record, modRevision: outcome.revision };
+    return record;
   }
 
   /** The next update reads the record again. */

@@ -51,6 +51,7 @@ export interface SnapshotRequest {
   storeOutage: NodeSnapshot['storeOutage'];
   isShuttingDown: boolean;
   dependencies: NonNullable<NodeSnapshot['dependencies']>;
+  marks: NonNullable<NodeSnapshot['marks']>;
   full: boolean;
   executor: Executor<NodeAction>;
   probes: ReadonlyMap<string, ProbeState>;
@@ -83,11 +84,11 @@ export class SnapshotMaker {
   async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;
-    const { interfaces, config, secretCache, secretFiles } = this.#context;
+    const { interfaces, config, secretCache, secretFiles, users } = this.#context;
+    const { clock } = interfaces;
     const busy = new Set(executor.busy());
     const machine = await this.#observer.observe({ caddy: reading.desired.table !== undefined || config.caddy.mode === 'external' });
     const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
-    const { clock } = interfaces;
     const check: CertificateCheck = (certificate) => {
       const superseded =
         supersededView(trust.record, certificate.issuer, { nowMs: clock.now(), monotonicMs: clock.monotonic() }) ??
@@ -95,8 +96,7 @@ export class SnapshotMaker {
       return { ...this.#revocations.check(certificate), ...(superseded && { superseded }) };
     };
     const waits = waitsOf(executor);
-    const processUsers = await this.#context.users.choose(reading.desired.assignments);
-    const confinedUids = this.#context.users.ownRange();
+    const [processUsers, confinedUids] = [await users.choose(reading.desired.assignments), users.ownRange()];
     const observed = await this.#packetFilter(machine, reading, busy, processUsers);
     if (observed) this.#context.localCalls.note(observed);
     const packetFilter = observed && { ...observed, local: await this.#context.localTargets.observe(reading, observed) };
@@ -123,6 +123,7 @@ export class SnapshotMaker {
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
+      marks: request.marks,
       grants: reading.desired.grants ?? [],
       untouched: new Set(reading.desired.untouched),
       engines: machine.engines,

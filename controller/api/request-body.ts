@@ -89,10 +89,10 @@ export function readInstanceSecretsRequest(body: unknown): InstanceSecretsReques
   return check(body, { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
 }
 
-const loginFields: Record<keyof LoginRequest, Check> = { service: name, instance_id: name, registry: text(longestImage) };
-
 export function readLoginRequest(body: unknown): LoginRequest {
-  return check(body, loginFields, Object.keys(loginFields)) as unknown as LoginRequest;
+  const user = Object.hasOwn(Object(body), 'order_id') ? 'order_id' : 'instance_id';
+  const fields = { service: name, [user]: name, registry: text(longestImage) };
+  return check(body, fields, Object.keys(fields)) as unknown as LoginRequest;
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {

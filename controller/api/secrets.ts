@@ -15,6 +15,7 @@ import { parseEntry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Assignment } from '#model/generated.ts';
 import { keyOf } from '#model/keys.ts';
+import { imagesOfOrder } from '#model/orders.ts';
 import { internalCa, secretTitle } from '#model/secrets.ts';
 import type { StoreInspector } from '#ops/context.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
@@ -22,7 +23,7 @@ import { refusalOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { chooseLogin, loginIn, loginsFor } from '#plan/secrets/logins.ts';
-import { loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
+import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
@@ -76,7 +77,7 @@ export class SecretsApi {
   /** As `ofInstance`. */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
     const { vault } = this.#options;
-    const assignment = await this.#assignment(nodeId, request);
+    const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
     const refusal = loginRefusal(assignment, registry);
     if (refusal !== undefined) throw denied(refusal);
     const { stack } = assignment;
@@ -86,6 +87,20 @@ export class SecretsApi {
       vault,
       chooseLogin(registry, stack, ({ scope }) => versions.get(scope)),
     );
+  }
+
+  /** The image that an order of the node names for a service. */
+  async #orderedImage(nodeId: string, { order_id: id, service }: { service: string; order_id: string }): Promise<ImageUser> {
+    const { clusterId, store } = this.#options;
+    const keys = [keyOf(clusterId, 'node', nodeId), keyOf(clusterId, 'volume-order', nodeId, id), keyOf(clusterId, 'service', service)];
+    const found = await Promise.all(keys.map((key) => store.get(key)));
+    const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
+    const images = node && order?.ok && order.kind === 'volume-order' ? imagesOfOrder(order.entry.record) : [];
+    const { image, image_digest: digest } = images.find((one) => one.service === service) ?? {};
+    if (image === undefined || !owner?.ok || owner.kind !== 'service')
+      throw denied(`the node ${nodeId} has no order ${id} with an image of ${service}`);
+    const { stack } = owner.entry.record;
+    return { service, instance_id: id, run: { image }, ...(digest && { image_digest: digest }), ...(stack && { stack }) };
   }
 
   async #assignment(nodeId: string, { instance_id: instance, service }: InstanceSecretsRequest): Promise<Assignment> {

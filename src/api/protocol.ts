@@ -148,9 +148,10 @@ export interface InstanceSecretsAnswer {
 }
 
 /** The node gets a login only for the registry of this instance's image. */
-export interface LoginRequest extends InstanceSecretsRequest {
-  registry: string;
-}
+export type LoginRequest = LoginUser & { registry: string };
+
+/** An instance of the node, or one of its orders. */
+export type LoginUser = InstanceSecretsRequest | { service: string; order_id: string };
 
 /** A version in the table of the calling node, or a certificate of the internal CA for one of its hosts. */
 export type RouteSecretRequest = { scope: string; name: string; version: string } | { host: string; csr_pem: string };

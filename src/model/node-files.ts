@@ -25,6 +25,10 @@ export function pathsOf(dataDir: string) {
     namesPorts: `${dataDir}/state/names-ports.json`,
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
+    /** Of copies of volumes on which no app may start. */
+    marks: `${dataDir}/marks`,
+    /** What the handlers of orders keep. */
+    orders: `${dataDir}/orders`,
     /** Encrypted secrets, for a boot without controllers, and their key. */
     secrets: `${dataDir}/secrets`,
     secretsKey: `${dataDir}/state/secrets.key`,

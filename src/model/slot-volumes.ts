@@ -4,6 +4,7 @@ import { slotSuffix } from './defaults.ts';
 import { sha256Hex } from './digest.ts';
 import type { Run } from './generated.ts';
 import { isRuntimePath, normalizePath } from './path.ts';
+import { timestamp } from './time.ts';
 
 /** The name for slot 0. */
 export function volumeAt(prefix: string, target: string): string {
@@ -17,9 +18,18 @@ export function volumePrefixOf(name: string): string | undefined {
   return /^([\w-]+)\.at\./.exec(name)?.[1];
 }
 
+const outdatedSuffix = /\.outdated-\d{8}T\d+Z$/;
+
+/** The name or path of a copy that was set aside, because new data took its name. */
+export function outdatedName(source: string, nowMs: number): string {
+  const time = timestamp(nowMs).replaceAll(/[-:.]/g, '');
+  return `${source.startsWith('/') ? source : source.slice(0, 220)}.outdated-${time}`;
+}
+
 /** Whether a volume belongs to the `image_volumes` of a slot. */
 export function isImageVolume(name: string, { run, slot = 0 }: { run?: Pick<Run, 'image_volumes'> | undefined; slot?: number }): boolean {
   const prefix = run?.image_volumes;
+  if (outdatedSuffix.test(name)) return false;
   return prefix !== undefined && volumePrefixOf(name) === prefix && (slotSuffix.exec(name)?.[0] ?? '.slot-0') === `.slot-${slot}`;
 }
 

@@ -192,6 +192,14 @@ export interface VolumeStore {
   pools?(): Promise<NonNullable<Node['pools']>>;
 }
 
+/** The volumes of an engine whose files the agent can reach. */
+export interface VolumeDirectories extends VolumeStore {
+  /** Creates an empty volume, unless it exists. */
+  create(name: string, pool?: string): Promise<void>;
+  /** Undefined if the volume is missing, or is no directory of this machine. Throws `mount_missing`. */
+  directoryOf(name: string): Promise<string | undefined>;
+}
+
 /** A named volume of an engine. */
 export interface EngineVolume {
   name: string;

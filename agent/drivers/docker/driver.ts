@@ -37,6 +37,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
   return {
     engine,
     pushes: engine.images,
+    directories: engine.volumes,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
     openDebug: (policy) => {

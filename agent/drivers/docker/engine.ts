@@ -87,7 +87,9 @@ const outputLines = 2_000;
 const killTimeoutMs = 20_000;
 
 /** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
-export function createDockerEngine(options: DockerOptions): ContainerEngine & { images: DockerImages; held: HeldStarts } {
+export function createDockerEngine(
+  options: DockerOptions,
+): ContainerEngine & { images: DockerImages; held: HeldStarts; volumes: DockerVolumes } {
   return new DockerEngine(options);
 }
 

@@ -280,6 +280,7 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   pre_stop_failed: 'check pre_stop.path, and the log of the app',
   output_pending: 'nothing: the agent continues by itself',
   rebooting: ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
+  copy_marked: 'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
   mount_missing: 'mount it on the node; the agent then starts the app',
   store_outage: 'restore the store for its node: the agent then starts the instance again',
   unhealthy: ({ output }) => `read ${output}`,

@@ -30,6 +30,12 @@ export const instanceReasons = {
     const cause = Object.hasOwn(missingSignatures, found) ? `: ${missingSignatures[found as MissingSignature]}` : '';
     return `the policy of its node refuses ${value} (policy.${rule})${cause}`;
   }),
+  /** `state`: of the mark. */
+  copy_marked: row({ volume: 'text', state: 'text' }, ({ volume, state }) =>
+    state === 'outdated'
+      ? `the copy of ${volume} on its node is outdated, so no app starts on it`
+      : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
+  ),
   internal_open: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the container from other networks: ${problem}`),
   confinement_off: row({ problem: 'text' }, ({ problem }) => `its node cannot keep the process from the ports of the machine: ${problem}`),
   users_used_up: row({}, () => 'all users that the agent may give to processes belong to other services'),

@@ -11,6 +11,7 @@ import type { Unit } from '#plan/shared/unit.ts';
 import type { Blocked } from '#plan/shared/plan.ts';
 import { type Joining, withJoins } from './containers/joins.ts';
 import { runKey } from './health/health.ts';
+import { usesCopy, whyMarked } from './marks.ts';
 import { hasFailedToStop, type Outage, outageOf } from './outage.ts';
 import { ownPortOf } from './service-addresses.ts';
 import { instanceKey, type InstanceMemory, instanceName, type NodeAction, type NodeSnapshot, type Observed } from './snapshot.ts';
@@ -99,7 +100,7 @@ function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalIns
   const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
   const refusal = refused
     ? reasonOf('policy_refused', refused)
-    : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment));
+    : (whyUngranted(snapshot, assignment) ?? taken ?? takenGateway(snapshot, assignment) ?? whyMarked(snapshot, assignment));
   if (!refusal) return { assignment };
   const upstreams = assignment.mesh.upstreams?.filter(({ bind }) => !snapshot.ownPorts?.has(bind)) ?? [];
   const limited = taken ? { ...assignment, mesh: { ...assignment.mesh, upstreams } } : assignment;
@@ -175,6 +176,12 @@ export function isLeaving(work: LocalInstance): boolean {
 /** Whether its connections must end, for good or for an outage. */
 export function isEnding(work: LocalInstance): boolean {
   return isLeaving(work) || work.outage === 'stop';
+}
+
+/** The instances that run with a copy, or may: their engine does not answer, or an action may be starting them. */
+export function instancesUsing({ busy }: Pick<NodeSnapshot, 'busy'>, work: readonly LocalInstance[], source: string): string[] {
+  const mayRun = ({ name, unit }: LocalInstance): boolean => !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
+  return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);
 }
 
 /** The result of one part of the node planner. */

@@ -17,6 +17,7 @@ import type { SecretId, SecretVersionId } from '#model/secrets.ts';
 import type { SecretFile } from '#plan/secrets/contents.ts';
 import type { Unit, UnitNetwork, UnitSpec } from '#plan/shared/unit.ts';
 import type { Backoff } from '#plan/shared/backoff.ts';
+import type { MarkViews } from './marks.ts';
 import type { UnusedImage } from './images/view.ts';
 import type { PacketFilterSnapshot } from './packet-filter/view.ts';
 import type { Action, Plan } from '#plan/shared/plan.ts';
@@ -341,6 +342,8 @@ export interface NodeSnapshot {
   ownPorts?: ReadonlyMap<number, string>;
   /** Those of `newPortsOf` at which another program listens. Checked only if the agent uses the packet filter. */
   portsInUse?: readonly NewPort[];
+  /** The copies of volumes on which no app starts. */
+  marks?: MarkViews;
   /** Of the services with assignments, or with a route that needs one. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];

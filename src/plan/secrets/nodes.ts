@@ -6,7 +6,7 @@ import { registryHostOf } from '#plan/shared/image.ts';
 
 /** Why the node of this instance gets no login for the registry; undefined if it does. */
 export function loginRefusal(
-  { image_digest: digest, instance_id: instance, run = {}, service }: Assignment,
+  { image_digest: digest, instance_id: instance, run = {}, service }: ImageUser,
   registry: string,
 ): string | undefined {
   const image = digest ?? run.image;
@@ -34,3 +34,6 @@ export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked:
   const isUsed = table?.secrets?.some((one) => secretKey(one) === secretKey(asked) && one.version === asked.version);
   return isUsed ? undefined : `no route of the node ${id} uses this version`;
 }
+
+/** What decides which login a node gets. */
+export type ImageUser = Pick<Assignment, 'image_digest' | 'instance_id' | 'run' | 'service' | 'stack'>;

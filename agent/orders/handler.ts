@@ -1,0 +1,40 @@
+// What the handler of a task gets and does. handlers.ts has the table of them.
+import type { Grant, VolumeOrder } from '#model/generated.ts';
+import type { OrderImage, OrderStatus } from '#model/orders.ts';
+import type { Marks } from './marks.ts';
+
+/** What a handler reports. */
+export type Progress = Omit<OrderStatus, 'state' | 'step'>;
+
+/** One attempt at the current step of an order. */
+export interface OrderRun {
+  order: VolumeOrder;
+  /** Fires when the order changes or is deleted, and when the agent stops. The next step begins after the handler has ended. */
+  signal: AbortSignal;
+  /** Replaces the progress. It may be called often: the agent writes it every two seconds. */
+  report(progress: Progress): void;
+}
+
+export interface OrderHandler {
+  /**
+   * Does the step, and resolves with the result. It runs again after a crash at any point. An error fails the step, unless it passes by
+   * itself (`api_unreachable`, `engine_unreachable`, `store_…`), or the step is `commit`, `abort` or `mark`: then the agent retries.
+   */
+  run(run: OrderRun): Promise<Progress | undefined>;
+  /** Removes what is left of other orders than these. Called after the first read of the store, and after an order was deleted. */
+  sweep?(orderIds: ReadonlySet<string>): Promise<void>;
+}
+
+export type OrderHandlers = Partial<Record<VolumeOrder['task'], OrderHandler>>;
+
+/** What the agent's loop gives to handlers. */
+export interface OrderTools {
+  marks: Marks;
+  /** The order as the agent has last read it from a trusted store. */
+  orderOf(orderId: string): VolumeOrder | undefined;
+  grantOf(service: string): Grant | undefined;
+  /** The instances that run with a copy, or may. Undefined until a pass has seen the current mark of the copy. */
+  usersOf(source: string): string[] | undefined;
+  /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
+  pullImage(run: OrderRun, image: OrderImage): Promise<void>;
+}

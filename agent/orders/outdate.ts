@@ -1,0 +1,19 @@
+// The task `outdate`: marks copies that are no longer the current ones, and deletes them at the time that a person has set.
+// Guarantees: deletes only named volumes that still have the mark `outdated` of the order that the controller names.
+import type { OrderHandler } from './handler.ts';
+import type { Copies } from './copies.ts';
+import type { Marks } from './marks.ts';
+
+export function outdateHandler(copies: Copies, marks: Marks): OrderHandler {
+  return {
+    run: async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }) => {
+      if (step === 'mark') {
+        for (const { source } of volumes) await marks.set({ source, state: 'outdated', order: id });
+        return undefined;
+      }
+      for (const { order, source, state } of marks.list())
+        if (state === 'outdated' && order === (markedBy ?? id) && !source.startsWith('/')) await copies.remove(source);
+      return undefined;
+    },
+  };
+}

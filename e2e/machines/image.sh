@@ -5,7 +5,7 @@ set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
 
 packages=systemd,systemd-sysv,dbus,docker.io,nftables,iptables,iproute2,openssh-server,caddy,curl,ca-certificates,procps,rsync,busybox-static,sudo
-packages+=,restic,mergerfs,fuse3,attr,acl,sqlite3,openssh-sftp-server
+packages+=,restic,mergerfs,attr,acl,sqlite3,openssh-sftp-server
 recipe=(--variant=minbase "--include=$packages" bookworm)
 
 cache=/var/cache/photoncloud-machines

@@ -118,12 +118,14 @@ export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, 
   return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)) };
 }
 
-/** Directories and sockets that each machine has for itself. */
-const ofMachine = /^\/((dev|proc|run|sys|tmp|var\/run)(\/|$)|$)|\.sock$/;
+/** Whether each machine has this directory or socket for itself. */
+export function isMachineFile(source: string): boolean {
+  return /^\/((dev|proc|run|sys|tmp|var\/run)(\/|$)|$)|\.sock$/.test(source);
+}
 
 /** Names and paths of the volumes through which services can share data on a node. */
 export function shareableVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[] {
-  const local = (run?.volumes ?? []).filter((volume) => volume.local !== false && !ofMachine.test(volume.source));
+  const local = (run?.volumes ?? []).filter((volume) => volume.local !== false && !isMachineFile(volume.source));
   return [...new Set(local.map(({ source }) => source))];
 }
 

@@ -3129,9 +3129,13 @@ export interface Move {
    */
   volumes?: string[];
   /**
-   * Size of the volumes at the switch.
+   * Size of the volumes.
    */
   bytes?: number;
+  /**
+   * How long the source expected the last pass to take.
+   */
+  expected_stop_s?: number;
   /**
    * When the services began to stop.
    */
@@ -3149,7 +3153,11 @@ export interface Move {
    */
   ended_at?: string;
   /**
-   * Why it failed or was cancelled.
+   * When the source got the order to delete the outdated copy.
+   */
+  expired_at?: string;
+  /**
+   * What its services wait for before they stop, or why it failed or was cancelled.
    */
   problem?: string;
 }

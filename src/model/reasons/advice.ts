@@ -117,14 +117,20 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   moves_soon: 'repair the node: photoncloud-ctl status shows its conditions',
   no_matching_node: ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
   bound: ({ release }, { volume }) =>
-    `${volume === undefined ? 'to let it move' : 'to start elsewhere without its data'}: ${release}; or scale the service down`,
+    `${volume === undefined ? 'to let it move' : `move its data: photoncloud-ctl volume move ${volume} --to NODE; or, to start elsewhere without its data`}: ${release}; or scale the service down`,
   data_apart: ({ edit }) =>
-    `give one of its volumes another name: ${edit}; or copy the data to one node, and write it into the volume records`,
+    `give one of its volumes another name: ${edit}; or, if the names differ, bring the data to one node: photoncloud-ctl volume move NAME --to NODE`,
   data_unrecorded: (_, { nodes, volume }) =>
     `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
   data_unreported: (_, { volume }) =>
     `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
   held_for_move: 'nothing: it starts when the move has ended. To see its progress: photoncloud-ctl volume moves',
+  moving: (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
+  move_queued: 'nothing: it continues by itself',
+  move_refused: 'see what keeps the data on its node',
+  move_failed: (about, details) => `fix that; the data is still where it was. Then ${moveAgain(about, details)}`,
+  move_cancelled: moveAgain,
+  move_done: 'nothing',
   pinned: ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   local_volume: ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
   node_unknown: 'apply or fix the Node record that it names',
@@ -388,6 +394,10 @@ function reachSigner({ node, signers }: About): string {
   if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
   const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
+}
+
+function moveAgain(_: About, { to, volume }: { to: string; volume: string }): string {
+  return `run photoncloud-ctl volume move ${volume} --to ${to}, or drain its node again`;
 }
 
 /** For a node whose certificate can't request another one. */

@@ -24,6 +24,7 @@ import type { ClusterSnapshot } from './state/snapshot.ts';
 import { reportStatus, type ServiceReport, sharedConditions, unknownFieldConditions } from './status.ts';
 import { planBroken, planRemoved, planUngranted, planUnmanaged, withdrawUngranted } from './services/unmanaged.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
+import { planMoves } from '#plan/volumes/moves/moves.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -47,6 +48,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
     planAction(context, 'cluster_uid', meta.key, 'its record has no uid', [replace(meta, { ...meta.record, uid: snapshot.newUid })]);
   }
   planAuthorities(context);
+  planMoves(context);
   planNodes(context);
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
@@ -122,7 +124,9 @@ function isSimple(context: PlanContext, name: string): boolean {
   if (service.mode === 'global' || context.joinedWith(name).length > 0) return false;
   // An instance on a node with a fault may move when another node changes.
   const instances = [...(context.snapshot.tables.instances.get(name)?.values() ?? [])];
-  return !instances.some(({ record }) => isUnfit(context.nodes.get(record.node_id).entry?.record ?? {}));
+  const nodes = instances.map(({ record }) => context.nodes.get(record.node_id));
+  // On a draining node, its status depends on moves.
+  return !nodes.some(({ entry, intent }) => isUnfit(entry?.record ?? {}) || intent === 'draining') ;
 }
 
 /** Undefined if its record is deleted. */

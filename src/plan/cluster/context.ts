@@ -19,7 +19,7 @@ import type { PlanCache } from './plan-cache.ts';
 import { findUnaddressed } from './names/facts.ts';
 import type { ClusterSnapshot, ImageQuestion } from './state/snapshot.ts';
 import { type Reserved } from '#plan/access/reserved.ts';
-import type { Service } from '#model/generated.ts';
+import type { Move, Service } from '#model/generated.ts';
 import { joinGroupsOf } from './placement/join-groups.ts';
 import { StackQuotas } from './services/quotas.ts';
 import { reservedIn } from './services/reserved.ts';
@@ -34,7 +34,9 @@ export interface PlanContext {
   unaddressed: ReadonlyMap<string, Explained>;
   reserved: Reserved;
   quotas: StackQuotas;
-  holds: readonly Hold[];
+  holds: Hold[];
+  /** The moves that have not ended, and by `service/slot` why a drain starts none. */
+  moves: { underWay: Move[]; waits: Map<string, Explained> };
   disks: DiskClaims;
   fleet(): Fleet;
   sharedVolumes(): SharedVolumes;
@@ -68,6 +70,7 @@ export function createContext(snapshot: ClusterSnapshot, cache?: PlanCache): Pla
     quotas: new StackQuotas(snapshot.tables),
     holds: holdsOf(snapshot.tables),
     disks: new DiskClaims(snapshot.tables),
+    moves: { underWay: [], waits: new Map() },
     fleet: () => (fleet ??= cache ? cache.fleet.take(snapshot, nodes) : new ClusterUsage(snapshot, nodes).fleet),
     sharedVolumes: () => (sharedVolumes ??= new SharedVolumes(snapshot.tables, nodes, groups)),
     joinedWith: (service) => groups.get(service) ?? [],

@@ -1,7 +1,7 @@
 // Events of a cluster: from each completed action of the controller, and from each new finding of a pass. `rows` has a row for every kind
 // of action; a row without events says why.
 // Guarantees: pure; the same action gives the same events; a subject has at most as many events as there are codes here.
-import type { CertificateAuthorities, IngressTable, Node, ServiceInstance, ServiceStatus } from '#model/generated.ts';
+import type { CertificateAuthorities, IngressTable, Move, Node, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { explain, type Explained, explainReason, type ReasonCode } from '#model/reasons.ts';
@@ -9,6 +9,7 @@ import { describeVersions } from '#plan/secrets/versions.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from './state/actions.ts';
 import { caAuditEntries } from '#plan/security/ca-record.ts';
 import { conditionEvents, eventId, type EventKind, type EventNote, type ReportedProblem } from '#plan/shared/event.ts';
+import { explainMove } from '#plan/volumes/moves/move.ts';
 import { missedEvents, runEvents } from './jobs/events.ts';
 import type { ClusterTables } from './state/snapshot.ts';
 import { invalidReason } from './status.ts';
@@ -30,6 +31,10 @@ const rows: Record<ClusterActionKind, Row> = {
   ca_step: { none: 'the change of the record has its own event, like a change by an operator' },
   node_update: nodeEvents,
   instances_lost: (done) => instanceNotes(done, ({ node_id: node }) => explain('node_lost', { node })),
+  move_start: { none: 'its first step has the event' },
+  move_advance: dataMoveEvents,
+  move_forget: { none: 'bookkeeping: the end of the move has an event' },
+  order_close: { none: 'bookkeeping: the end of the move has an event' },
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
   backup_request: { none: 'bookkeeping: the backup has its events' },
@@ -217,8 +222,9 @@ function statusEvents({ action, tables }: Done): EventNote[] {
       ...(details && { details }),
       message: slot === undefined ? message : `slot ${slot}: ${message}`,
     }));
-  // The rollout reports its pause.
-  notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => reason !== 'rollout_paused'));
+  // The rollout reports its pause, and a move its own steps.
+  const hasOwnEvents = (reason: string): boolean => ['rollout_paused', 'held_for_move', 'move_failed', 'move_cancelled'].includes(reason);
+  notes.push(...conditionEvents(subject, reasons(before), reasons(after), (reason) => !hasOwnEvents(reason)));
   notes.push(...conditionEvents(subject, before?.conditions ?? [], after.conditions, (type) => !reportedElsewhere.has(type)));
   return notes;
 }
@@ -255,6 +261,14 @@ function withoutDigest({ action, tables }: Done): EventNote[] {
     const { image_problem: problem, spec } = record;
     return subjectNotes(tables, key, explain('digest_unknown', { image: spec.run.image ?? '', problem }), action.reason);
   });
+}
+
+/** Each service of a move gets an event for each phase. */
+function dataMoveEvents({ action, tables }: Done): EventNote[] {
+  const move = action.writes.find(({ key }) => key === action.key)?.record as Move | undefined;
+  if (!move || move.phase === tables.moves.get(action.key)?.record.phase) return [];
+  const services = new Set([move, ...(move.slots ?? [])].map(({ service }) => service));
+  return [...services].map((id) => ({ kind: 'service', id, ...explainMove(tables, move) }));
 }
 
 // ---------------------------------------------------------------- jobs

@@ -2,10 +2,11 @@
 // Guarantees: omits nothing that may still be there. An instance with a broken record counts on the nodes of its assignments or, if its
 // node is unknown, on every node. The mesh's own assignment of an ingress node does not count.
 import type { InvalidRecord } from '#model/entry.ts';
-import type { ServiceInstance } from '#model/generated.ts';
+import type { Condition, ServiceInstance } from '#model/generated.ts';
 import { explain, reasonOf, reasonTextOf, sentenceOf } from '#model/reasons.ts';
 import { reservedService } from '#model/validation/rules.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { explainMove, moveOf } from '#plan/volumes/moves/move.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 
 /** An instance that keeps a draining node from being empty. */
@@ -75,9 +76,11 @@ export function emptyText(tables: Pick<ClusterTables, 'volumes'>, nodeId: string
 }
 
 /** Why an instance is still on its node. */
-export function holderOf(tables: ClusterTables, { service, record, broken }: LeftOver): { reason: string; message: string } {
+export function holderOf(tables: ClusterTables, { service, record, broken }: LeftOver): Pick<Condition, 'details' | 'message' | 'reason'> {
   if (broken !== undefined) return { reason: 'invalid_record', message: broken };
   if (!record) return explain('no_instance_record');
+  const move = record.job ? undefined : moveOf(tables, { service, slot: record.slot ?? -1 });
+  if (move) return explainMove(tables, move);
   if ((record.desired ?? 'running') !== 'running') return explain('ending', { state: record.state, problem: reasonTextOf(record) });
   if (record.job) return explain('task_running', { job: service });
   for (const other of tables.invalid.values())

@@ -115,8 +115,9 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
   if (isInServiceRange(range, entry.record.ip))
     conditions.push({ type: 'in_service_range', ...explain('in_service_range', { address: entry.record.ip }) });
   if (node.intent === 'draining') {
-    const volumes = left === 0 ? dataOn(context.snapshot.tables, node.id) : [];
-    conditions.push({ type: 'draining', ...(left === 0 ? explain('done', { volumes }) : explain('in_progress', { left })) });
+    const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
+    const volumes = isDone ? dataOn(context.snapshot.tables, node.id) : [];
+    conditions.push({ type: 'draining', ...(isDone ? explain('done', { volumes }) : explain('in_progress', { left })) });
   }
   return conditions;
 }

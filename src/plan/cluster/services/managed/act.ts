@@ -33,6 +33,9 @@ export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
   for (const slot of inOrder(pass, slots)) if (!keepStopped(pass, slot)) actions[slot.state](pass, slot);
 }
 
+/** No other instance takes the calls of a held one, so a long drain would only make the stop longer. */
+const heldDrainS = 1;
+
 /** Whether a slot is held. If so, its instances end whatever the budget: the owner of the hold has chosen the time. */
 function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   const { context, service } = pass.managed;
@@ -42,7 +45,7 @@ function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   if (!hold) return false;
   for (const { view } of occupants.filter((one) => !one.view.unreported)) {
     spendStop(pass.budget, view);
-    endInstance(context, { ...view, record: { ...view.record, held: true } }, hold.reason.message, drainOf(service));
+    endInstance(context, { ...view, record: { ...view.record, held: true } }, hold.reason.message, service.drain_s ?? heldDrainS);
   }
   if (state === 'surplus') return true;
   keepPlace(pass, number);

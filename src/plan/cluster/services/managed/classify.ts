@@ -9,6 +9,7 @@ import { isInDoubt } from '#plan/cluster/nodes/node-health.ts';
 import { allows, lacksDriver, lacksImage, refusalBy } from '#plan/cluster/placement/filters.ts';
 import { whyApart } from '#plan/cluster/placement/joins.ts';
 import { portPairsOf } from '#plan/cluster/placement/ports.ts';
+import { concerns, slotName } from '#plan/volumes/moves/move.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import type { PolicyRefusal } from '#plan/access/node-policy.ts';
@@ -136,6 +137,11 @@ function refusedRun({ assignment, ready, record }: InstanceView, node: Node): Po
 
 function leaves(managed: ManagedService, view: InstanceView, state: InstanceState, cause: string): Classified {
   if (!isBound(managed, view)) return { state, cause };
+  const { moves } = managed.context;
+  const slot = { service: managed.service.name, slot: view.record.slot ?? 0 };
+  if (moves.underWay.some((move) => concerns(move, slot))) return current;
+  const wait = moves.waits.get(slotName(slot));
+  if (wait && !view.record.pinned) return blocked(view, wait);
   const volume = view.record.pinned ? undefined : volumeOf(managed, view);
   return blocked(view, explain('bound', { instance: view.id, node: view.node.id, problem: cause, volume }));
 }

@@ -14,6 +14,7 @@ import type { PlacementRequest } from '#plan/cluster/placement/request.ts';
 import { dataHomeOf, hasWritableVolumes, mayWrite, whyNoNodeForData, volumeWrites } from '#plan/volumes/placement.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { disksOf } from '#plan/volumes/pools.ts';
+import { concerns } from '#plan/volumes/moves/move.ts';
 import { type Home, joinedHomeOf } from '#plan/cluster/placement/joins.ts';
 import type { BlockedSlot } from '#plan/cluster/status.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/cluster/services/assignments.ts';
@@ -99,7 +100,7 @@ function homeFor({ context, decision, parts, service, slotNodes }: ManagedServic
   // Each instance of a global service uses the volumes of its own node.
   if (slotNodes) return undefined;
   const { run } = decision.target.spec;
-  const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node));
+  const previous = parts.instances.find((view) => view.record.slot === slot && isPlaceable(view.node) && !view.record.held);
   // An instance without an assignment is assumed to use the same volumes.
   const place = previous && { node: previous.node.id, run: previous.assignment?.record.run ?? run };
   const subject = { service: service.name, slot, run };
@@ -224,12 +225,13 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
 }
 
 /**
- * A slot returns to a cordoned or draining node where it would have kept running: after a hold, and if its app wrote its first data when
+ * A slot returns to a cordoned or draining node where it would have kept running: after a hold, during a move, and if its app wrote its first data when
  * the drain stopped it, as Redis does.
  */
 function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
   const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
-  const returns = ({ entry, record }: InstanceView): boolean => record.held ?? (!!record.written_volumes && entry.createRevision < boundAt);
+  const isMoving = managed.context.moves.underWay.some((move) => concerns(move, { service: managed.service.name, slot }));
+  const returns = ({ entry, record }: InstanceView): boolean => isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
   if (!tie || !gone.some((view) => view.node.id === tie.node && view.node.intent !== 'active' && returns(view))) return undefined;
   const request = { ...requestFor(managed, slot, { boundTo: tie.node }), ignoresIntent: true };
   const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);

@@ -1,4 +1,5 @@
 // What the rules for the keys of a service get and return.
+import { parseBytes } from '#model/bytes.ts';
 import type { Run, Service } from '#model/generated.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
 import type { Effect } from './file/findings.ts';
@@ -88,9 +89,9 @@ export function secondsOf(part: Part, key: string, { report }: Scope): number {
 
 /** `64m` as bytes. Refuses other texts. */
 export function bytesOf(part: Part, key: string, { report }: Scope): number {
-  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(textOf(part)) ?? [];
-  if (amount === undefined) report('refused', part, key, `${JSON.stringify(textOf(part))} is not a size such as 64m`);
-  return Math.floor(Number(amount ?? 0) * 1024 ** ' kmgtp'.indexOf(unit.toLowerCase() || ' '));
+  const bytes = parseBytes(textOf(part));
+  if (bytes === undefined) report('refused', part, key, `${JSON.stringify(textOf(part))} is not a size such as 64m`);
+  return bytes ?? 0;
 }
 
 /** Refuses texts that are not numbers. */

@@ -9,3 +9,9 @@ export function bytesText(bytes: number | undefined): string {
   for (; value >= 1024 && at < units.length - 1; at++) value /= 1024;
   return `${Number.isInteger(value) ? value : value.toFixed(1)} ${units[at]}`;
 }
+
+/** Reads a size such as `64m` or `1.5GiB`; undefined if it is none. */
+export function parseBytes(text: string): number | undefined {
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(text) ?? [];
+  return amount === undefined ? undefined : Math.floor(Number(amount) * 1024 ** ' kmgtp'.indexOf(unit.toLowerCase() || ' '));
+}

@@ -141,6 +141,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitDeployed: wait,
   waitDrained: wait,
   waitGone: wait,
+  waitMove: wait,
   waitRun: wait,
   waitServices: wait,
   convertBundle: once,

@@ -10,9 +10,12 @@ import { ageOf } from '#cli/output/columns.ts';
 import { follow, printResult } from '#cli/output/result.ts';
 import { paint, renderTable, visible } from '#cli/output/table.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
+import { addMoveCommands } from './volume-move.ts';
 
 export function addVolumeCommands(program: Command, action: Action): void {
-  const volume = program.command('volume').description('show volumes with their size and services, release them, and delete their data');
+  const volume = program
+    .command('volume')
+    .description('show volumes with their size and services, move or release them, and delete their data');
   volume
     .command('list')
     .description('list the volumes of all nodes')
@@ -25,6 +28,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
         print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
       ),
     );
+  addMoveCommands(volume, action);
   volume
     .command('bind <slot> <node>')
     .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')

@@ -56,12 +56,17 @@ function tick(clock: Clock, run: () => void): { cancel(): void } {
   return { cancel: () => timer.cancel() };
 }
 
+function barOf(share: number | undefined): string {
+  return share === undefined ? '' : `[${'#'.repeat(Math.floor(20 * share)).padEnd(20, '.')}] `;
+}
+
 /** Prints the progress of several services. */
 class Board {
   readonly #terminal: Terminal;
   readonly #clock: Clock;
   readonly #startedMs: number;
   #shown: string[] = [];
+  #printed: string[] = [];
   #drawn = 0;
 
   constructor(terminal: Terminal, clock: Clock) {
@@ -76,13 +81,15 @@ class Board {
       const tone = one.state === 'done' ? 'good' : one.state === 'failed' ? 'bad' : 'warn';
       const { interactive, colour, columns } = this.#terminal;
       // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.
-      const text = interactive ? cut(visible(one.text), columns - width - 3) : visible(one.text);
+      const text = interactive ? cut(`${barOf(one.share)}${visible(one.text)}`, columns - width - 3) : visible(one.text);
       return `${one.name.padEnd(width)}  ${paint(text, tone, colour)}`;
     });
-    const before = this.#shown;
+    const before = this.#printed;
     this.#shown = lines;
+    // A log gets a line for each twentieth of a copy, not for each new figure.
+    this.#printed = all.map(({ share, text }) => (share === undefined ? text : barOf(share) + text.replaceAll(/[\d.]+ (\w*B|s)\b/g, '')));
     if (this.#terminal.interactive) this.redraw();
-    else for (const [at, line] of lines.entries()) if (line !== before[at]) this.#terminal.out(`${line}\n`);
+    else for (const [at, line] of lines.entries()) if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
   }
 
   /** Draws the last lines again with the current waiting time. */

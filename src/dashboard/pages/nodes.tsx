@@ -84,7 +84,7 @@ function NodePage({ id }: { id: string }) {
 const intents = [
   { label: 'Uncordon', operation: 'uncordonNode', after: 'active', note: 'the node takes new instances again' },
   { label: 'Cordon', operation: 'cordonNode', after: 'cordoned', note: 'the node takes no new instances, and the running ones stay' },
-  { label: 'Drain', operation: 'drainNode', after: 'draining', note: 'its instances move to other nodes, unless their data is here' },
+  { label: 'Drain', operation: 'drainNode', after: 'draining', note: 'its instances move to other nodes, with their data' },
 ] as const;
 
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {

@@ -49,7 +49,9 @@ export const nodeReasons = {
   ahead: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s ahead of the controller's`),
   behind: row({ seconds: 'number' }, ({ seconds }) => `its clock is ${seconds} s behind the controller's`),
   // Its drain.
-  in_progress: row({ left: 'number' }, ({ left }) => left === 0 ? 'its data still moves' : `${left} ${left === 1 ? 'instance is' : 'instances are'} left on it`),
+  in_progress: row({ left: 'number' }, ({ left }) =>
+    left === 0 ? 'its data still moves' : `${left} ${left === 1 ? 'instance is' : 'instances are'} left on it`,
+  ),
   /** `volumes`: those whose data is still there. */
   done: row({ volumes: 'texts' }, ({ volumes }) =>
     volumes.length === 0

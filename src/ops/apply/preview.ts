@@ -78,7 +78,7 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
       reason,
     })),
     blocked: withChanges.blocked
-      .filter((one) => !waiting.has(nameOfBlocked(one)) && !timers.has(one.reason))
+      .filter((one) => one.reason === 'moving' || (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason)))
       .map(({ key, reason, message }) => ({ key, reason, message })),
     due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
     rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),

@@ -15,7 +15,7 @@ import type { OpContext } from '#ops/context.ts';
 import { entryOf, type Found, listKind, notFound, readOne } from '#ops/records/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/records/node-in-use.ts';
-import { type DrainStarted, drainNode, waitDrained } from './intent.ts';
+import { type DrainStarted, startDrain, waitDrained } from './intent.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import type { WaitEvent, WaitResult } from '#ops/wait/rows.ts';
 
@@ -47,7 +47,7 @@ export type NodeLeft = (NodeDeleted & { outcome: 'done' }) | (WaitResult & { out
 
 /** Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`. */
 export async function* leaveNode(context: OpContext, input: { node: string; timeoutMs: number }): AsyncGenerator<LeaveEvent, NodeLeft> {
-  const started = await drainNode(context, input);
+  const started = await startDrain(context, input);
   yield { type: 'draining', ...started };
   const { outcome, ...rest } = yield* waitDrained(context, input);
   if (outcome !== 'done') return { outcome, ...rest };

@@ -4,6 +4,8 @@
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
 import { emptyText, holderOf, type LeftOver, leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { hasEnded, movesOf, viewMove } from '#plan/volumes/moves/move.ts';
+import { shareOf } from '#ops/moves.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { count } from '#model/count.ts';
 
@@ -21,7 +23,10 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
   if (!condition) return { state: 'waiting', text: `waiting for a controller; ${leftText(tables, left)}` };
   // Without an agent, instances can't drain: the controller replaces them when the node counts as failed.
   const lost = (node.conditions ?? []).some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
-  if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}` };
+  const moves = movesOf(tables).flatMap(({ record }) => (record.from === nodeId && !hasEnded(record) ? viewMove(tables, record) : []));
+  const share = moves.length > 0 && { share: shareOf(moves) };
+  if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}`, ...share };
+  if (moves[0]) return { state: 'waiting', text: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason !== 'done') return { state: 'waiting', text: 'no instance left; waiting for the controller to confirm' };
   return { state: 'done', text: `drained: ${emptyText(tables, nodeId)}` };
 }
@@ -31,7 +36,7 @@ function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
   const held = left.map((one) => ({ name: `${one.service}/${one.instance}`, ...holderOf(tables, one) }));
   // Instances that end by themselves come last: the operator has nothing to do about them.
   held.sort((a, b) => Number(a.reason === 'ending') - Number(b.reason === 'ending'));
-  const texts = held.slice(0, shown).map(({ name, message }) => `${name}: ${message}`);
+  const texts = held.slice(0, shown).map(({ message, name, reason }) => (reason === 'moving' ? message : `${name}: ${message}`));
   const more = held.length > shown ? `; and ${held.length - shown} more` : '';
-  return `${count(left.length, 'instance')} left: ${texts.join('; ')}${more}`;
+  return `${count(left.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
 }

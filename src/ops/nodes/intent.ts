@@ -1,17 +1,18 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
 import { intentOf, nodeStateOf } from '#model/defaults.ts';
-import { type ParsedEntry, parseEntry } from '#model/entry.ts';
-import type { Node } from '#model/generated.ts';
+import type { Move, Node } from '#model/generated.ts';
 import { keyOf, prefixOf } from '#model/keys.ts';
 import { suspended, suspensionOf } from '#plan/cluster/nodes/suspension.ts';
-import { type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { type Changed, changeRecord } from '#ops/records/change.ts';
 import type { OpContext } from '#ops/context.ts';
 import { drainProgress } from './drain-progress.ts';
 import { idOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind } from '#ops/records/read.ts';
+import { tableReader } from '#ops/records/snapshot.ts';
+import { changeOf, commitAudited } from '#ops/audit/commit.ts';
+import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves.ts';
 import { massLossRefusal } from '#plan/problems/refusals.ts';
 import { type Wait, waitRows } from '#ops/wait/rows.ts';
 
@@ -21,7 +22,7 @@ const draining = 'draining';
 
 /** Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next report counts. */
 function withIntent(node: Node, intent: Intent): Node {
-  const { intent: _previous, ...rest } = node;
+  const { intent: _previous, leave_data: _leaves, move_options: _options, ...rest } = node;
   const conditions = node.conditions ?? [];
   const marked = conditions.some(({ type }) => type === draining);
   const next: Node = { ...rest, ...(intent !== 'active' && { intent }) };
@@ -58,8 +59,35 @@ export interface DrainStarted extends Changed {
   warnings?: string[];
 }
 
-/** Makes the controller move the instances of a node elsewhere. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless forced. */
-export async function drainNode(context: OpContext, input: { node: string; force?: boolean }): Promise<DrainStarted> {
+/**
+ * Makes the controller move the instances of a node elsewhere, with their data unless `leaveData` is set. Moves that failed or were cancelled
+ * start again. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless forced.
+ */
+export async function drainNode(
+  context: OpContext,
+  input: { node: string; force?: boolean; leaveData?: boolean | undefined } & MoveInput,
+): Promise<DrainStarted> {
+  const options = moveOptionsOf(input);
+  const started = await startDrain(context, input, {
+    ...(input.leaveData && { leave_data: true }),
+    ...(options && { move_options: options }),
+  });
+  for (const found of await listKind(context, 'move')) {
+    const entry = entryOf(found);
+    const { from, phase } = (entry?.record ?? {}) as Partial<Move>;
+    if (!entry || from !== started.id || (phase !== 'failed' && phase !== 'cancelled')) continue;
+    const write = { key: entry.key, expect: entry.modRevision };
+    await commitAudited(context, { writes: [write] }, [changeOf(context, write, JSON.stringify(entry.record))]);
+  }
+  return started;
+}
+
+/** Without `settings`, a drain that is under way keeps its own. */
+export async function startDrain(
+  context: OpContext,
+  input: { node: string; force?: boolean },
+  settings?: Pick<Node, 'leave_data' | 'move_options'>,
+): Promise<DrainStarted> {
   const node = idOf('node', input.node);
   const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
   const refusal = massLossRefusal(`drain node/${node}`, nodes, `; or run photoncloud-ctl node drain ${node} --force`);
@@ -69,7 +97,8 @@ export async function drainNode(context: OpContext, input: { node: string; force
     warnings = record.roles?.includes('ingress')
       ? [`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}`]
       : [];
-    return withIntent(record, draining);
+    const { leave_data: _leaves, move_options: _options, ...rest } = record;
+    return { ...withIntent(settings ? rest : record, draining), ...settings };
   });
   return { ...changed, ...(warnings.length > 0 && { warnings }) };
 }
@@ -85,27 +114,10 @@ export function waitDrained(context: OpContext, input: { node: string; timeoutMs
     prefixOf(clusterId, 'instance'),
     prefixOf(clusterId, 'service'),
     prefixOf(clusterId, 'service-status'),
+    prefixOf(clusterId, 'volume'),
+    ...movePrefixes(context),
   ];
   const read = tableReader(clusterId, watched);
   const row = { name: node, about: `node/${node}`, evaluate: (mirror: Mirror) => drainProgress(read(mirror), node, nodeKey) };
   return waitRows(context, { rows: [row], watched }, input.timeoutMs);
-}
-
-/** Builds tables from a mirror. Parses a record only if it has changed. */
-function tableReader(clusterId: string, prefixes: readonly string[]): (mirror: Mirror) => ClusterTables {
-  let known = new Map<string, { modRevision: number; parsed: ParsedEntry | undefined }>();
-  return (mirror) => {
-    const tables = emptyTables(clusterId);
-    const now: typeof known = new Map();
-    for (const prefix of prefixes) {
-      for (const kv of mirror.entries(prefix)) {
-        const before = known.get(kv.key);
-        const one = before?.modRevision === kv.modRevision ? before : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
-        now.set(kv.key, one);
-        if (one.parsed) putParsed(tables, one.parsed);
-      }
-    }
-    known = now;
-    return tables;
-  };
 }

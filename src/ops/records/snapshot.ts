@@ -1,9 +1,10 @@
 // Reads the cluster once as a controller sees it, so that operations can run the planner without writing.
 import { cronSchedules } from '#platform/time/cron.ts';
-import type { Entry, ParsedEntry } from '#model/entry.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import { type Entry, type ParsedEntry, parseEntry } from '#model/entry.ts';
 import type { Event } from '#model/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/keys.ts';
-import { type ClusterSnapshot, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
+import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/cluster/state/snapshot.ts';
 import { memoryOfRecords } from '#plan/why/why.ts';
 import type { OpContext } from '#ops/context.ts';
 import { parseAll } from './read.ts';
@@ -26,4 +27,26 @@ export async function readSnapshot(
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
   const snapshot = { revision, nowMs, monotonicMs, nonce: 'why', newUid: 'preview0', schedules: cronSchedules, tables, memory };
   return { all, snapshot, events, leader: leader?.value };
+}
+
+/** Builds tables from a mirror. Parses a record only if it has changed. */
+export function tableReader(
+  clusterId: string,
+  prefixes: readonly string[],
+): (mirror: { entries(prefix: string): Iterable<KeyValue> }) => ClusterTables {
+  let known = new Map<string, { modRevision: number; parsed: ParsedEntry | undefined }>();
+  return (mirror) => {
+    const tables = emptyTables(clusterId);
+    const now: typeof known = new Map();
+    for (const prefix of prefixes) {
+      for (const kv of mirror.entries(prefix)) {
+        const before = known.get(kv.key);
+        const one = before?.modRevision === kv.modRevision ? before : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
+        now.set(kv.key, one);
+        if (one.parsed) putParsed(tables, one.parsed);
+      }
+    }
+    known = now;
+    return tables;
+  };
 }

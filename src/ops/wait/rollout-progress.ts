@@ -35,6 +35,8 @@ export interface Progress {
   text: string;
   /** What the operator can do. */
   advice?: string;
+  /** For a progress bar: from 0 to 1. */
+  share?: number;
 }
 
 /** The progress of a service. Ignores its status until the controller has seen the write. */

@@ -170,6 +170,10 @@ export const operationRules = {
   bindVolume: { role: 'operator', forStacks: true, changes: true },
   releaseVolumes: { role: 'operator', forStacks: true, changes: true },
   deleteVolume: { role: 'operator', forStacks: true, changes: true },
+  moveVolume: { role: 'operator', changes: true },
+  cancelMove: { role: 'operator', changes: true },
+  listMoves: { role: 'viewer', forStacks: true },
+  waitMove: { role: 'viewer', forStacks: true },
   listVolumes: { role: 'viewer', forStacks: true },
   showVolume: { role: 'viewer', forStacks: true },
 } as const satisfies Record<string, OperationRule>;

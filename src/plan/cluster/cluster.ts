@@ -126,7 +126,7 @@ function isSimple(context: PlanContext, name: string): boolean {
   const instances = [...(context.snapshot.tables.instances.get(name)?.values() ?? [])];
   const nodes = instances.map(({ record }) => context.nodes.get(record.node_id));
   // On a draining node, its status depends on moves.
-  return !nodes.some(({ entry, intent }) => isUnfit(entry?.record ?? {}) || intent === 'draining') ;
+  return !nodes.some(({ entry, intent }) => isUnfit(entry?.record ?? {}) || intent === 'draining');
 }
 
 /** Undefined if its record is deleted. */

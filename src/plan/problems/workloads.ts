@@ -7,6 +7,7 @@ import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { faultsOf } from '#plan/cluster/nodes/faults.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
+import { explainMove, failedMoves } from '#plan/volumes/moves/move.ts';
 import { deniedCalls } from '#plan/why/denied-calls.ts';
 import { byId, recordsOf } from '#plan/why/entries.ts';
 import { reasonIn } from '#plan/why/explained-reason.ts';
@@ -113,6 +114,13 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
     const explained = { ...failure, message: `run ${run.run_id}: ${failure.message}`, since: run.ended_at };
     return problemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });
   });
+}
+
+/** Moves of data that have failed. */
+export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
+  return failedMoves(recordsOf(all, 'move')).map((move) =>
+    problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
+  );
 }
 
 /** Calls that no policy allows. */

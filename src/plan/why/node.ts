@@ -1,11 +1,13 @@
 // Explains a node.
 import { emptyText, holderOf, leftOnNodes } from '#plan/cluster/nodes/drain.ts';
 import { type NodeView, whyNotPlaceable } from '#plan/cluster/nodes/node-health.ts';
+import { hasEnded, movesOf } from '#plan/volumes/moves/move.ts';
 import { whyNoNode } from './placement.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
+import { explainMoves } from './moves.ts';
 import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
 
 const mostLeft = 12;
@@ -39,6 +41,7 @@ export function explainNode(why: Why, id: string): boolean {
     if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
     why.block(`node ${id}`, { reason: type, details, message, since }, { about: { node: id, edit: editCommand('node', id) } });
   }
+  explainMoves(why, ({ from, to }) => from === id || to === id);
   blockCertificates(why, ({ node_id: node }) => node === id);
   if (view.intent === 'cordoned') why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
@@ -88,11 +91,13 @@ function blockDrain(why: Why, view: NodeView): void {
   const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
   const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
   if (left.length === 0) {
-    answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
+    if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
+      answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }
   for (const one of left.slice(0, mostLeft)) {
     const holder = holderOf(tables, one);
+    if (holder.reason === 'moving') continue;
     const service = tables.services.get(one.service)?.record;
     const { record } = one;
     why.block(

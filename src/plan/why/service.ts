@@ -9,6 +9,7 @@ import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
+import { explainMoves } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
 import {
@@ -69,6 +70,7 @@ export function explainService(why: Why, name: string): boolean {
   if (entry && observed < entry.modRevision && leader !== undefined && !why.storeFull)
     why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
   if (status) blockStatus(why, name, status);
+  explainMoves(why, (move) => [move, ...(move.slots ?? [])].some(({ service }) => service === name));
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   if (entry) explainStreams(why, entry.record, status);

@@ -1,12 +1,14 @@
 // Command line definitions of `node`, and the commands that drain and remove nodes.
-import type { Command } from '@commander-js/extra-typings';
+import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/count.ts';
 import { exitCodes, PhotonError } from '#model/errors.ts';
 import type { NodeDeleted } from '#ops/nodes/delete.ts';
 import type { DrainStarted } from '#ops/nodes/intent.ts';
+import type { InputOf } from '#ops/types.ts';
 import type { Wait } from '#ops/wait/rows.ts';
 import { type Action, durationFlag, idArgument, waitFlag } from '#cli/command.ts';
 import { get } from '#cli/commands/get.ts';
+import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/commands/volume-move.ts';
 import type { Context } from '#cli/context.ts';
 import type { Environment } from '#cli/options.ts';
 import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
@@ -52,10 +54,18 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
       return exitCodes.done;
     }),
   );
-  command('drain', 'move the instances of a node elsewhere; replacements start first')
+  command('drain', 'move the instances of a node elsewhere, with their data')
     .addOption(waitFlag())
     .option('--force', 'even if many nodes are lost', false)
-    .action(action((context, node, { force, wait }) => drain(context, { node, force }, wait)));
+    .addOption(new Option('--leave-data', 'move no data: instances with data stay').conflicts(['withPaths', 'bandwidth', 'deleteAfter']))
+    .addOption(pathsFlag())
+    .addOption(bandwidthFlag())
+    .addOption(deleteAfterFlag())
+    .action(
+      action((context, node, { force, leaveData, wait, ...flags }) =>
+        drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait),
+      ),
+    );
   command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .action(action((context, node, { wait }) => leave(context, node, wait)));
@@ -82,8 +92,9 @@ async function label(context: Context, node: string, words: readonly string[]): 
 
 const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
-async function drain(context: Context, { node, force }: { node: string; force: boolean }, timeoutMs: number | undefined): Promise<number> {
-  const started = await context.ops.drainNode({ node, force });
+async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
+  const { node } = input;
+  const started = await context.ops.drainNode(input);
   printResult(context, started, () => context.terminal.out(drainText(started)));
   printWarnings(context, started);
   return timeoutMs === undefined ? exitCodes.done : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);

@@ -71,7 +71,11 @@ function transfer(step: Step): Move {
   const { problem: _wait, ...rest } = move;
   const next: Move = { ...rest, slots: [...group.slots], volumes: [...group.volumes], ...(mayAdvance && nextPhase(step, group)) };
   const desired = next.phase === undefined || next.phase === 'pending' ? [] : transferOrders(tables, next, group);
-  return write(step, next, desired.flatMap((order) => orderWrite(context, order)));
+  return write(
+    step,
+    next,
+    desired.flatMap((order) => orderWrite(context, order)),
+  );
 }
 
 function whyCancelled({ context, move }: Step): string | undefined {

@@ -1,5 +1,5 @@
 // Starts the moves of a draining node. Pure.
-// Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times in vain.
+// Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times without success.
 import type { Move } from '#model/generated.ts';
 import { type Explained, explain } from '#model/reasons.ts';
 import { parseTimestamp } from '#model/time.ts';
@@ -31,7 +31,10 @@ export function drainData(context: PlanContext, node: NodeView, underWay: Move[]
 /** Returns why no move starts. `ended`: the previous moves of the group from this node. */
 function startMove(context: PlanContext, group: Group, ended: readonly Move[], underWay: Move[]): Explained | undefined {
   const { nonce, nowMs, tables } = context.snapshot;
-  const { node, slots: [slot = { service: '', slot: 0 }] } = group;
+  const {
+    node,
+    slots: [slot = { service: '', slot: 0 }],
+  } = group;
   const volume = slotName(slot);
   const options = tables.nodes.get(node)?.record.move_options;
   const obstacle = obstacleOf(tables, group, options?.with_paths);
@@ -58,7 +61,9 @@ function startMove(context: PlanContext, group: Group, ended: readonly Move[], u
   const request = { ...slot, from: node, to, trigger: 'drain', ...(options && { options }) } as const;
   const move = newMove({ ...request, slots: [...group.slots], volumes: [...group.volumes] }, nonce, nowMs);
   const key = context.key('move', move.service, move.move_id);
-  planAction(context, 'move_start', key, `node ${node} is draining; the data of ${volume} moves to ${to}`, [{ key, record: move, expect: 0 }]);
+  planAction(context, 'move_start', key, `node ${node} is draining; the data of ${volume} moves to ${to}`, [
+    { key, record: move, expect: 0 },
+  ]);
   reserve(context, group, to);
   underWay.push(move);
   return undefined;

@@ -132,7 +132,7 @@ export function obstacleOf(tables: ClusterTables, group: Group, withPaths = fals
   if (tables.nodes.get(node)?.record.api_port === undefined)
     return {
       problem: `the agent of node ${node} has no API, through which it would send the data`,
-      advice: 'enable the API in its configuration',
+      advice: 'set agent_api.enabled in its configuration',
     };
   return undefined;
 }

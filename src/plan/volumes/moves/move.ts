@@ -9,7 +9,7 @@ import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 
 export type MovePhase = NonNullable<Move['phase']>;
-type Tables = Pick<ClusterTables, 'moves' | 'orders'>;
+type Tables = Pick<ClusterTables, 'orders'>;
 
 export function slotName({ service, slot }: SlotId): string {
   return `${service}/${slot}`;
@@ -35,13 +35,19 @@ export function newMove(request: Omit<Move, 'created_at' | 'move_id'>, seed: str
 }
 
 /** The oldest first. */
-export function movesOf({ moves }: Pick<Tables, 'moves'>): Entry<Move>[] {
+export function movesOf({ moves }: Pick<ClusterTables, 'moves'>): Entry<Move>[] {
   return [...moves.values()].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
 }
 
 /** The move that is under way for a slot. */
-export function moveOf(tables: Pick<Tables, 'moves'>, slot: SlotId): Move | undefined {
+export function moveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;
+}
+
+/** The failed moves that no later one has followed, and that no operator has cancelled since. */
+export function failedMoves(moves: readonly Move[]): Move[] {
+  const isLast = (move: Move): boolean => !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
+  return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
 }
 
 export function ownerOf({ move_id: id, service }: Move): string {

@@ -39,7 +39,9 @@ function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
   const key = context.key('move', service || '-', id || '-');
   const move = moves.get(key)?.record;
   if (step === 'commit' || step === 'abort' || step === 'delete') {
-    if (statusOfStep(entry.record)?.state === 'done') planAction(context, 'order_close', entry.key, 'it is done', [remove(entry)]);
+    const state = statusOfStep(entry.record)?.state;
+    if (state === 'done' || (state === 'failed' && step === 'delete'))
+      planAction(context, 'order_close', entry.key, 'it has ended', [remove(entry)]);
   } else if (move ? hasEnded(move) : !invalid.has(key))
     planAction(context, 'order_close', entry.key, 'its move is over', [replace(entry, { ...entry.record, step: 'abort' })]);
 }

@@ -30,7 +30,10 @@ function needsOf({ disks: claims, snapshot: { tables } }: PlanContext, group: Gr
     const next = service && nextRevisionOf(tables, service);
     return next ? [requestOf(service, next.spec, { slot, claims })] : [];
   };
-  const all = [...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)), ...group.jobs.flatMap(({ name }) => requestFor(name, 0))];
+  const all = [
+    ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
+    ...group.jobs.flatMap(({ name }) => requestFor(name, 0)),
+  ];
   const running = all.filter((one) => group.assignments.some(({ service, slot }) => service === one.service && slot === one.slot));
   const sum = (name: 'cpu_millicores' | 'memory_bytes') => {
     const total = running.reduce((before, { resources }) => before + (resources[name] ?? 0), 0);

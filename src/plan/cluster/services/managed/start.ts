@@ -231,7 +231,8 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
 function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
   const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
   const isMoving = managed.context.moves.underWay.some((move) => concerns(move, { service: managed.service.name, slot }));
-  const returns = ({ entry, record }: InstanceView): boolean => isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
+  const returns = ({ entry, record }: InstanceView): boolean =>
+    isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
   if (!tie || !gone.some((view) => view.node.id === tie.node && view.node.intent !== 'active' && returns(view))) return undefined;
   const request = { ...requestFor(managed, slot, { boundTo: tie.node }), ignoresIntent: true };
   const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);

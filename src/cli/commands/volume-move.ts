@@ -1,0 +1,82 @@
+// volume move|moves: moves data to another node, and lists the moves.
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { bytesText, parseBytes } from '#model/bytes.ts';
+import { parseDuration } from '#model/duration.ts';
+import { exitCodes, PhotonError } from '#model/errors.ts';
+import type { MoveInput } from '#ops/moves.ts';
+import { type MoveView, slotName } from '#plan/volumes/moves/move.ts';
+import type { Action } from '#cli/command.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printChange, printResult } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+import { showWait } from '#cli/output/wait.ts';
+
+export function pathsFlag() {
+  return new Option('--with-paths', 'also move directories of the machine, and external volumes');
+}
+
+export function bandwidthFlag() {
+  return new Option('--bandwidth <size>', 'copy at most this much a second while the services run, such as 20M').argParser((text) => {
+    const bytes = parseBytes(text) ?? 0;
+    if (bytes < 1024) throw new InvalidArgumentError('Expected a size from 1K, such as 20M.');
+    return bytes;
+  });
+}
+
+export function deleteAfterFlag() {
+  return new Option('--delete-after <time>', 'delete the outdated copy this long after the move; by default it stays').argParser((text) =>
+    parseDuration(text, '--delete-after'),
+  );
+}
+
+export function moveInputOf(flags: { withPaths?: boolean; bandwidth?: number; deleteAfter?: number }): MoveInput {
+  return { withPaths: flags.withPaths, maxBytesPerS: flags.bandwidth, deleteAfterMs: flags.deleteAfter };
+}
+
+export function addMoveCommands(volume: Command, action: Action): void {
+  volume
+    .command('move <name>')
+    .description('move a volume, or the data of SERVICE/SLOT, to another node, with the services that use it')
+    .option('--to <node>', 'the node that gets the data')
+    .addOption(pathsFlag())
+    .addOption(bandwidthFlag())
+    .addOption(deleteAfterFlag())
+    .option('--detach', 'do not wait', false)
+    .addOption(new Option('--cancel', 'cancel its move').conflicts(['to', 'withPaths', 'bandwidth', 'deleteAfter']))
+    .action(
+      action(async (context, name, { cancel, detach, to, ...flags }) => {
+        if (cancel) {
+          const texts = { done: 'cancelled: the data stays where it is', already: 'is cancelled already' };
+          printChange(context, await context.ops.cancelMove({ name }), texts);
+          return exitCodes.done;
+        }
+        if (to === undefined) throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
+        const started = await context.ops.moveVolume({ name, to, ...moveInputOf(flags) });
+        printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
+          const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
+          context.terminal.out(`${changed ? 'moving' : 'already moving'} ${what}\n`);
+        });
+        return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      }),
+    );
+  volume
+    .command('moves')
+    .description('list the moves that are under way, and those of the last day')
+    .action(
+      action(async (context) => {
+        const { clock, terminal } = context;
+        const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
+        printResult(context, await context.ops.listMoves(), (moves) => {
+          const rows = moves.map((move) => cellsOf(move, clock.now()).map((text) => ({ text })));
+          terminal.out(renderTable(header, rows, terminal.colour));
+        });
+        return exitCodes.done;
+      }),
+    );
+}
+
+function cellsOf(move: MoveView, nowMs: number): string[] {
+  const { bytes, copied_bytes: copied, created_at: createdAt, from = '', phase, problem = '', stop_s: stopS, switched_at: at, to } = move;
+  const size = copied === undefined ? bytesText(at === undefined ? undefined : bytes) : `${bytesText(copied)} of ${bytesText(bytes)}`;
+  return [slotName(move), from, to, phase, size, stopS === undefined ? '' : `${stopS}s`, ageOf(createdAt, nowMs), problem];
+}

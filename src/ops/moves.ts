@@ -1,0 +1,179 @@
+// Starts, cancels and lists moves of data, and waits for their end.
+import { encodeRecord } from '#model/entry.ts';
+import { PhotonError } from '#model/errors.ts';
+import type { Move, Volume } from '#model/generated.ts';
+import { keyOf, prefixOf } from '#model/keys.ts';
+import { adviceOn } from '#model/reasons/advice.ts';
+import { createContext } from '#plan/cluster/context.ts';
+import type { ClusterTables } from '#plan/cluster/state/snapshot.ts';
+import { overlaps } from '#plan/volumes/holds.ts';
+import { groupOf, obstacleOf } from '#plan/volumes/moves/group.ts';
+import {
+  concerns,
+  explainMove,
+  hasEnded,
+  isBeforeSwitch,
+  type MoveView,
+  moveOf,
+  movesOf,
+  newMove,
+  slotName,
+  viewMove,
+} from '#plan/volumes/moves/move.ts';
+import { targetCheck } from '#plan/volumes/moves/target.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { changeOf, commitAudited } from './audit/commit.ts';
+import type { OpContext } from './context.ts';
+import { forEverMs } from './jobs/runs.ts';
+import { type Changed, changeRecord, readValid, validated } from './records/change.ts';
+import { idOf, parseWholeIds } from './records/kinds.ts';
+import { checkExists } from './records/read.ts';
+import { readSnapshot, tableReader } from './records/snapshot.ts';
+import type { Progress } from './wait/rollout-progress.ts';
+import { type Wait, waitRows } from './wait/rows.ts';
+
+/** How data moves. */
+export interface MoveInput {
+  /** Also directories of the machine, and volumes that the cluster did not create. */
+  withPaths?: boolean | undefined;
+  maxBytesPerS?: number | undefined;
+  /** Without it, the outdated copy stays. */
+  deleteAfterMs?: number | undefined;
+}
+
+export function moveOptionsOf({ deleteAfterMs, maxBytesPerS, withPaths }: MoveInput): Move['options'] {
+  const options = {
+    ...(withPaths && { with_paths: true }),
+    ...(maxBytesPerS !== undefined && { max_bytes_per_s: maxBytesPerS }),
+    ...(deleteAfterMs !== undefined && { delete_after_s: Math.ceil(deleteAfterMs / 1000) }),
+  };
+  return Object.keys(options).length > 0 ? options : undefined;
+}
+
+/** The result of starting a move, which the controller then carries out. `id` is `SERVICE/MOVE_ID`. */
+export interface MoveStarted extends Changed {
+  move: Move;
+}
+
+/**
+ * Moves a volume, or the data of `SERVICE/SLOT`, with all that shares it. If it is on its way to that node, changes nothing. Throws
+ * `not_found`, and `invalid_argument` or `unsupported` with the reason if it can't move there.
+ */
+export async function moveVolume(context: OpContext, input: { name: string; to: string } & MoveInput): Promise<MoveStarted> {
+  const to = idOf('node', input.to);
+  await readValid(context, 'node', [to]);
+  const { snapshot } = await readSnapshot(context);
+  const { tables } = snapshot;
+  const { node_id: from, service, slot: digits } = recordNamed(tables, input.name);
+  const slot = { service, slot: Number(digits) };
+  const group = groupOf(tables, slot, from);
+  const [running] = (group?.slots ?? []).flatMap((one) => moveOf(tables, one) ?? []);
+  if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
+  const refuse = (problem: string, next: string): never => {
+    throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
+  };
+  if (running) refuse(`it is moving to ${running.to}`, `Wait, or cancel that: photoncloud-ctl volume move ${input.name} --cancel`);
+  if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
+  if (!tables.liveness.has(from)) refuse(`the agent of node ${from}, which has the data, does not run`, 'Start it, or restore a backup');
+  const obstacle = obstacleOf(tables, group, input.withPaths);
+  if (obstacle)
+    refuse(
+      obstacle.problem,
+      obstacle.advice.replace(/^./, (first) => first.toUpperCase()),
+    );
+  const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
+  const lack = targetCheck(createContext(snapshot), group, others)(to);
+  if (lack !== undefined) refuse(lack, 'Fix that, or choose another node');
+  const options = moveOptionsOf(input);
+  const request = { ...slot, from, to, trigger: 'operator', slots: [...group.slots], volumes: [...group.volumes] } satisfies Partial<Move>;
+  return createMove(context, { ...request, ...(options && { options }) });
+}
+
+/** Writes the record of a new move. Throws `invalid_argument`. */
+async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
+  const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
+  const write = { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) };
+  return startedOf(move, true, await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]));
+}
+
+function startedOf(move: Move, changed: boolean, revision: number): MoveStarted {
+  return { kind: 'move', id: `${move.service}/${move.move_id}`, changed, mod_revision: revision, move };
+}
+
+/** The records with a volume of this name or path; else that of `SERVICE/SLOT`, or those of a service. */
+function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
+  const all = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  const named = all.filter(({ sources }) => sources.some((source) => overlaps(source, name)));
+  const found = named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
+  if (found.length > 0) return found;
+  throw new PhotonError('not_found', `no service has data in a volume ${name}`, { next: 'List the volumes: photoncloud-ctl volume list' });
+}
+
+function recordNamed(tables: ClusterTables, name: string): Volume {
+  const records = recordsNamed(tables, name);
+  const [first] = records;
+  const together = first && groupOf(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
+  if (first && records.every((one) => together?.some(({ record }) => record === one))) return first;
+  const places = records.map(({ node_id: node, service, slot }) => `${service}/${slot} on ${node}`).sort();
+  throw new PhotonError('invalid_argument', `${name} is the data of several slots: ${places.join(', ')}`, { expected: 'SERVICE/SLOT' });
+}
+
+/**
+ * Cancels the last move of a volume or of `SERVICE/SLOT`. A failed move is then no longer a problem, and a drain does not repeat it. Throws
+ * `not_found`, and `unsupported` after the switch.
+ */
+export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const slots = recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
+  const moves = movesOf(tables).flatMap(({ record }) => (slots.some((slot) => concerns(record, slot)) ? record : []));
+  if (moves.filter(isBeforeSwitch).length > 1)
+    throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
+  const move = moves.find(isBeforeSwitch) ?? moves.at(-1);
+  if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
+  return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
+    if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
+    throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
+      where: `volume ${name}`,
+      next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,
+    });
+  });
+}
+
+/** The moves that are under way, and those of the last day; the newest first. */
+export async function listMoves(context: OpContext): Promise<MoveView[]> {
+  const prefixes = movePrefixes(context);
+  const lists = await Promise.all(prefixes.map((prefix) => context.store.list(prefix)));
+  const tables = tableReader(context.clusterId, prefixes)({ entries: (prefix) => lists[prefixes.indexOf(prefix)]?.kvs ?? [] });
+  if (tables.moves.size === 0) await checkExists(context);
+  return movesOf(tables)
+    .map(({ record }) => viewMove(tables, record))
+    .reverse();
+}
+
+export function movePrefixes({ clusterId }: OpContext): string[] {
+  return [prefixOf(clusterId, 'move'), prefixOf(clusterId, 'volume-order')];
+}
+
+/** Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if the data has moved. */
+export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined }): Wait {
+  const [service = '', id = ''] = parseWholeIds('move', move);
+  const watched = movePrefixes(context);
+  const read = tableReader(context.clusterId, watched);
+  const evaluate = (mirror: Mirror): Progress => {
+    const tables = read(mirror);
+    const record = tables.moves.get(keyOf(context.clusterId, 'move', service, id))?.record;
+    if (!record) return { state: 'failed', text: 'the record of its move is deleted or invalid' };
+    const { details, message: text, reason } = explainMove(tables, record);
+    if (!hasEnded(record)) return { state: 'waiting', text, share: shareOf([viewMove(tables, record)]) };
+    return record.phase === 'done' ? { state: 'done', text } : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
+  };
+  return waitRows(context, { rows: [{ name: service, about: service, evaluate }], watched }, timeoutMs);
+}
+
+/** How much of the data of these moves is copied, from 0 to 1. */
+export function shareOf(moves: readonly MoveView[]): number {
+  const copied = ({ bytes = 0, copied_bytes: part = 0, stopped_at: stoppedAt }: MoveView): number =>
+    stoppedAt ? bytes : Math.min(part, bytes);
+  const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+  return total === 0 ? 0 : moves.reduce((sum, move) => sum + copied(move), 0) / total;
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/keys.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+const since = '2026-12-01T00:00:00Z';
+
+export const tour: Tour = async (ops, context) => {
+  for (const [at, id] of ['n1', 'n2', 'n3'].entries()) {
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}`, api_port: 9102 });
+    const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: id, boot_id: 'boot', version: '1' };
+    await putAs(context, keyOf('demo', 'liveness', id), liveness);
+  }
+  const record = { service: 'db', slot: '0', node_id: 'n1', sources: ['data'], created_at: since };
+  await putAs(context, keyOf('demo', 'volume', 'db', '0'), record);
+  await putAs(context, keyOf('demo', 'volume', 'web', '0'), { ...record, service: 'web', sources: ['/srv/www'] });
+  await assert.rejects(ops.moveVolume(context, { name: 'other', to: 'n2' }), { code: 'not_found' });
+  await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n4' }), { code: 'not_found' });
+  await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n1' }), /is on node n1 already/);
+  await assert.rejects(ops.moveVolume(context, { name: 'web/0', to: 'n2' }), /\/srv\/www belongs to the machine/);
+  await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n2', maxBytesPerS: 1 }), { code: 'invalid_argument' });
+  await assert.rejects(ops.cancelMove(context, { name: 'data' }), { code: 'not_found' });
+  assert.deepEqual(await ops.listMoves(context), []);
+
+  const { id, move } = await ops.moveVolume(context, { name: 'data', to: 'n2', deleteAfterMs: 60_000 });
+  assert.deepEqual([move.from, move.volumes, move.options], ['n1', ['data'], { delete_after_s: 60 }]);
+  assert.equal((await ops.moveVolume(context, { name: 'db', to: 'n2' })).changed, false);
+  await assert.rejects(ops.moveVolume(context, { name: 'db/0', to: 'n3' }), /it is moving to n2/);
+  for (const changed of [true, false]) assert.equal((await ops.cancelMove(context, { name: 'data' })).changed, changed);
+  assert.equal((await ops.listMoves(context))[0]?.desired, 'cancelled');
+
+  await putAs(context, keyOf('demo', 'move', 'db', move.move_id), { ...move, phase: 'done', switched_at: since, ended_at: since });
+  await assert.rejects(ops.cancelMove(context, { name: 'data' }), /the data is on node n2 already/);
+  assert.equal((await settle(context, collect(ops.waitMove(context, { move: id })))).result.outcome, 'done');
+};

@@ -226,7 +226,8 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
       'replicas',
       'on different machines they do not share a volume; to keep them together, set deploy.placement',
     );
-  return withRestartPolicy({ ...base, ...rest, ...(update && !isStartFirst && { update }), ...others });
+  const kept = isStartFirst ? update?.follow && { follow: update.follow } : update;
+  return withRestartPolicy({ ...base, ...rest, ...(kept && { update: kept }), ...others });
 }
 
 /** Values that Docker accepts and records do not. */

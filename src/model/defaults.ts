@@ -92,7 +92,7 @@ export function claimedPortsOf(spec: PortsSpec): number[] {
   return [...hostPortsOf(spec), ...machinePortsOf(spec.run).map(({ port }) => port)];
 }
 
-export type ResolvedUpdate = Required<NonNullable<t.Service['update']>>;
+export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'follow'>>;
 
 /** Writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one node. */
 export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']> {

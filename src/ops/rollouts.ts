@@ -2,11 +2,11 @@
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateOf } from '#model/defaults.ts';
 import { massLossRefusal } from '#plan/problems/refusals.ts';
-import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import { PhotonError } from '#model/errors.ts';
 import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/generated.ts';
 import { withVersionsOf } from '#model/secrets.ts';
+import { nextNumber, requestedRevision } from '#plan/cluster/services/requested-revision.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/access.ts';
 import type { UpdateOptions } from '#store/update.ts';
@@ -153,12 +153,14 @@ export function undoTarget(
 }
 
 /** The service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
-export function withRevision(service: Service, target: ServiceRevision): Service {
+export function withRevision(service: Service, target: ServiceRevision, revisions: readonly ServiceRevision[]): Service {
   const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
   const { extra_ports: _extraPorts, health: _health, ...others } = rest;
   const { health: recorded, ...spec } = target.spec;
   const health = healthOfRevision(service.health, recorded);
-  return { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
+  const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
+  const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
+  return isChosen ? { ...next, returned_to: { revision: target.revision, after_number: nextNumber(service, revisions) - 1 } } : next;
 }
 
 /** The result of `undoRollout`. */
@@ -199,7 +201,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
     (service) => {
       target = undoTarget(service, records, status, toRevision);
       resumed = updateOf(service).paused;
-      next = withRevision(service, target);
+      next = withRevision(service, target, records);
       checkVersions(next, versionsOf, target);
       undone = differences(withPause(service, false), next);
       return next;
@@ -215,8 +217,11 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed. */
 export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
-  const requested = revisionOf(service);
-  const { rollout } = (await statusOf(context, service.name)) ?? {};
+  const [revisions, status] = await Promise.all([revisionsOf(context, service.name), statusOf(context, service.name)]);
+  const records = revisions.map(({ record }) => record);
+  const requested = requestedRevision(service, records, status);
+  if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
+  const { rollout } = status ?? {};
   const returned = rollout?.revision === requested && (rollout?.state === 'rolled_back' || rollout?.state === 'failed');
   return (returned ? rollout?.from_revision : undefined) ?? requested;
 }
@@ -246,7 +251,7 @@ export async function compareRevisions(context: OpContext, input: OfService): Pr
   const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
   return history.map((one, at) => {
     const [{ spec, ...revision }, previous] = [one, history[at + 1]];
-    const back = differences(withPause(record, false), withRevision(record, one));
+    const back = differences(withPause(record, false), withRevision(record, one, history));
     return { ...revision, ...(previous && { from_previous: differences(previous.spec, spec) }), to_return: back };
   });
 }

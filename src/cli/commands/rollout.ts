@@ -97,7 +97,7 @@ async function history(context: Context, service: string): Promise<number> {
     const rows = revisions.map((record) => [
       { text: String(record.number ?? '') },
       { text: record.revision },
-      { text: programOf(record.spec.run) },
+      { text: programOf(record.spec.run) + (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : '') },
       { text: String(record.spec.restart ?? '') },
       { text: ageOf(record.created_at, clock.now()) },
       ...(wide ? [{ text: record.image_digest ?? '' }] : []),

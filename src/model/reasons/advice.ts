@@ -179,6 +179,10 @@ const advice: { readonly [C in Exclude<Advised, Optional>]: Advice<C> } & { read
   rollout_deadline: 'nothing: the rollout continues by itself',
   rollout_paused: ({ service }) => `photoncloud-ctl rollout resume ${service}`,
   rollout_failed: ({ replace, service }) => `read the output of its instances: photoncloud-ctl logs ${service}; then ${replace}`,
+  update_skipped: 'fix that: the controller tries again on schedule',
+  update_returned: ({ service }) => `read why: photoncloud-ctl logs ${service} --previous; then push a fixed image`,
+  update_failed: (_, { at, previous, service }) =>
+    `restore the data and the revision from before the update: photoncloud-ctl backup restore ${service} --at ${at} --to-revision ${previous}`,
   rollout_rolled_back: ({ service }) =>
     `read the output of the instances that failed: photoncloud-ctl logs ${service} --previous; then apply a fixed revision`,
   min_ready: 'nothing: it counts once it has been ready for update.min_ready_s',

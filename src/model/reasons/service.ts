@@ -73,6 +73,16 @@ export const serviceReasons = {
   image_differs: row({ images: 'texts' }, ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`),
   image_pending: row({ image: 'text' }, ({ image }) => `the controller asks the registry for the digest of ${image}`),
   /** `version`: of the cluster's login that was tried. */
+  update_skipped: row({ problem: 'text', advice: 'text' }, ({ problem }) => `could not follow its tag: ${problem}`),
+  update_returned: row(
+    { image: 'text' },
+    ({ image }) => `the update to ${image} failed: the service has returned to its previous image, and does not try this one again`,
+  ),
+  /** `at`: the end of the backup before it. */
+  update_failed: row(
+    { service: 'text', image: 'text', at: 'text', previous: 'text' },
+    ({ image }) => `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
+  ),
   login_needed: row({ problem: 'text', advice: 'text?', version: 'text?' }, ({ problem }) => problem),
   /** `lacks`: one of `GrantGap`; `access`: what is not granted; `spec_sha256`: the digest that a grant needs. */
   grant_missing: row({ service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' }, ({ access, lacks }) => {

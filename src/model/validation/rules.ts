@@ -124,6 +124,7 @@ export const serviceOnly = [
   'replicas',
   'stopped',
   'last_update',
+  'returned_to',
   'routes',
   'update',
   'health',
@@ -312,6 +313,8 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
 function checkUpdate(service: Service, refuse: Refuse): void {
   const { update } = service;
   if (!update) return;
+  if (update.follow && !/^(?!sha256:)[^@]+$/.test(service.run?.image ?? ''))
+    refuse('$.update.follow', update.follow, 'follow', 'needs a tag in run.image, without a digest; leave it out');
   const { order, max_surge, max_unavailable, min_ready_s, deadline_s } = updateOf(service);
   if (update.max_surge === 0 && update.max_unavailable === 0) {
     refuse(

@@ -5,10 +5,16 @@ import type { Service } from '#model/generated.ts';
 import type { AnyRecord } from '#model/kinds.ts';
 import { type Problem, show } from '#model/validation/problem.ts';
 
-/** The problems of the schedules of a job or of backups. */
+/** The problems of the schedules of a job, of backups or of updates. */
 export function scheduleProblems(record: AnyRecord): Problem[] {
   const { schedule: cron = '@daily', time_zone = 'UTC', verify } = (record as Service).backup ?? {};
+  const { follow } = (record as Service).update ?? {};
   return [
+    {
+      schedule: follow && { cron: follow.schedule, time_zone: follow.time_zone ?? 'UTC' },
+      cron: 'update.follow.schedule',
+      time_zone: 'update.follow.time_zone',
+    },
     { schedule: scheduleOf(record as Service), cron: 'schedule.cron', time_zone: 'schedule.time_zone' },
     { schedule: { cron, time_zone }, cron: 'backup.schedule', time_zone: 'backup.time_zone' },
     { schedule: verify === undefined ? undefined : { cron: verify, time_zone: 'UTC' }, cron: 'backup.verify', time_zone: '' },

@@ -6,6 +6,7 @@ import type { Service, ServiceStatus } from '#model/generated.ts';
 import { adviceOn } from '#model/reasons/advice.ts';
 import type { OpContext } from '#ops/context.ts';
 import { entryOf, idsOfFound, listKind } from '#ops/records/read.ts';
+import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 
 /** Adds notes to the changes. */
 export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {
@@ -22,6 +23,11 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
     const status = found && (entryOf(found)?.record as ServiceStatus | undefined);
     const state = status?.rollout?.state;
     if (!status || status.observed_mod_revision < change.readAt || (state !== 'failed' && state !== 'rolled_back')) continue;
+    const update = failedUpdateOf(status);
+    if (update) {
+      change.notes.push(`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
+      continue;
+    }
     const how = isPaused(change) ? resume(change) : `photoncloud-ctl rollout restart ${nameOf(change)}`;
     change.notes.push(`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`);
   }

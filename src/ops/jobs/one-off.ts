@@ -1,6 +1,5 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
-import { revisionOf } from '#model/digest.ts';
 import { abilitiesOf } from '#model/drivers.ts';
 import { parseEntry } from '#model/entry.ts';
 import { asPhotonError, PhotonError } from '#model/errors.ts';
@@ -18,6 +17,7 @@ import { checkChange, readValid } from '#ops/records/change.ts';
 import { deleteFound } from '#ops/records/delete.ts';
 import { nameOf } from '#ops/records/kinds.ts';
 import { entryOf, listKind, readOne } from '#ops/records/read.ts';
+import { requestedRevision } from '#plan/cluster/services/requested-revision.ts';
 import type { WarningEvent } from '#ops/stream.ts';
 import type { Progress } from '#ops/wait/rollout-progress.ts';
 import { waitRows } from '#ops/wait/rows.ts';
@@ -133,8 +133,10 @@ async function planRecords(context: OpContext, service: Service, input: OneOff):
 }
 
 async function digestOf(context: OpContext, service: Service): Promise<string | undefined> {
-  const found = await readOne(context, 'revision', [service.name, revisionOf(service) ?? '']);
-  return (found && (entryOf(found)?.record as ServiceRevision | undefined))?.image_digest;
+  const found = await listKind(context, 'revision', [service.name]);
+  const revisions = found.flatMap((one) => (entryOf(one)?.record as ServiceRevision | undefined) ?? []);
+  const requested = requestedRevision(service, revisions);
+  return revisions.find(({ revision }) => revision === requested)?.image_digest;
 }
 
 async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {

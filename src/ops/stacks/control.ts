@@ -120,9 +120,10 @@ export async function* rollbackStack(
       next: 'To return one service to its previous revision: photoncloud-ctl rollout undo SERVICE',
     });
   const subjects = await inOrder(targets, async ({ revision, service }) => {
-    const target = undoTarget(service, await rolloutHistory(context, { service: service.name }), undefined, revision);
+    const history = await rolloutHistory(context, { service: service.name });
+    const target = undoTarget(service, history, undefined, revision);
     const key = keyOf(context.clusterId, 'service', service.name);
-    const record = withRevision(service, target);
+    const record = withRevision(service, target, history);
     checkVersions(record, await readVersions(context, [record]), target);
     return { kind: 'service', key, record, before: service } as const;
   });

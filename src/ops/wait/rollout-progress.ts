@@ -3,6 +3,7 @@ import { desiredOf } from '#model/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { type About, adviceOn } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/reasons/commands.ts';
+import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/why/explained-reason.ts';
 
 /** A service to wait for. */
@@ -57,10 +58,12 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
   const { rollout } = status;
   if (rollout?.state === 'failed' || rollout?.state === 'rolled_back') {
+    const update = failedUpdateOf(status);
     return {
       state: 'failed',
       text: `${counts}: rollout ${rollout.state.replace('_', ' ')}${rollout.message ? `: ${rollout.message}` : ''}${why ? `; ${why}` : ''}`,
       ...(advice ?? { advice: adviceOn(`rollout_${rollout.state}`, { service: target.service }) }),
+      ...(update && { advice: adviceOn(update.type, {}, update.details) }),
     };
   }
   const ended = instances.find((one) => one.reason_code === 'not_restarted' && !isOther(one, status));

@@ -47,6 +47,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
       backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.stop
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
+      update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number
       stopped last_update.number last_update.previous_revision`,
   },
   'job-run': {

@@ -1,10 +1,11 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant covers no access
 // that the service did not have, and nothing that a deployer wrote without a grant.
-import { canonicalJson, revisionOf } from '#model/digest.ts';
+import { canonicalJson } from '#model/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/generated.ts';
 import { sameJson } from '#model/json.ts';
 import { inPlace } from '#plan/cluster/services/assignments.ts';
+import { requestedRevision } from '#plan/cluster/services/requested-revision.ts';
 import {
   accessForLater,
   type GrantGap,
@@ -34,7 +35,7 @@ export function requestedWorkload(service: Service, { registered, reserved, revi
     const access = registered.flatMap(({ instance, node = { ip: instance.ip } }) => registeredAccessOf(service, { instance, node }));
     return { access: [...new Set([...access, ...nameAccessOf(service, reserved)])].sort() };
   }
-  const id = revisionOf(service);
+  const id = requestedRevision(service, revisions);
   const recorded = revisions.find(({ revision }) => revision === id);
   return withImage(workloadOfService(service, reserved), recorded && imageOf(recorded));
 }
@@ -209,7 +210,7 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
     return follows ? [workload, updatedFrom(after)] : [workload];
   });
   if (!before) return running;
-  const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [revisionOf(before), fromRevision];
+  const ids = before.kind === 'job' ? runs.map(({ revision }) => revision) : [requestedRevision(before, revisions), fromRevision];
   const startable = revisions
     .filter(({ revision }) => ids.includes(revision))
     .flatMap((revision) => {

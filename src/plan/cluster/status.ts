@@ -13,6 +13,9 @@ export type ReportedCondition = Omit<Condition, 'since'> & Partial<Pick<Conditio
 /** What the planner of a service found; `reportStatus` writes it. */
 export interface ServiceReport {
   revision: string | undefined;
+  /** That of the spec, if it is another one. */
+  baseRevision?: string;
+  follow?: ServiceStatus['follow'];
   desired: number;
   ready: number;
   completed?: number;
@@ -37,10 +40,12 @@ export function reportStatus(context: PlanContext, name: string, observed: numbe
   const before = context.snapshot.tables.statuses.get(name);
   const since = timestamp(context.snapshot.nowMs);
   const hosts = report.hosts ?? before?.record.hosts;
+  const base = report.baseRevision ?? (report.revision === before?.record.revision ? before?.record.base_revision : undefined);
   const status: ServiceStatus = {
     ...unknownFieldsOf(before),
     observed_mod_revision: observed,
     ...(report.revision !== undefined && { revision: report.revision }),
+    ...(base !== undefined && { base_revision: base }),
     desired: report.desired,
     ready: report.ready,
     ...(report.completed ? { completed: report.completed } : {}),
@@ -54,6 +59,7 @@ export function reportStatus(context: PlanContext, name: string, observed: numbe
     ...(report.rollout && { rollout: report.rollout }),
     ...(report.imageDigest !== undefined && { image_digest: report.imageDigest }),
     ...(report.nextRunAt !== undefined && { next_run_at: report.nextRunAt }),
+    ...(report.follow && { follow: report.follow }),
     ...(hosts?.names.length && { hosts }),
   };
   if (before && sameJson(before.record, status)) return;
@@ -95,6 +101,8 @@ const ownFields: ReadonlySet<string> = new Set([
   'rollout',
   'image_digest',
   'next_run_at',
+  'base_revision',
+  'follow',
   'hosts',
 ]);
 

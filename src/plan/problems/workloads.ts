@@ -6,6 +6,7 @@ import type { About } from '#model/reasons/advice.ts';
 import { editCommand, outputPlace } from '#model/reasons/commands.ts';
 import { parseTimestamp } from '#model/time.ts';
 import { faultsOf } from '#plan/cluster/nodes/faults.ts';
+import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isOneOff } from '#plan/stacks/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/moves/move.ts';
 import { deniedCalls } from '#plan/why/denied-calls.ts';
@@ -56,6 +57,7 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
       if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
         found.push(problemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
+    if (failedUpdateOf(status)) return found;
     const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
     return [...found, problemOf(subject, failure, about)];
   });

@@ -8,6 +8,7 @@ import { clusterActionKinds } from '#plan/cluster/state/actions.ts';
 import type { ClusterPlan } from '#plan/cluster/cluster.ts';
 import type { PlanContext } from '#plan/cluster/context.ts';
 import { cycleConditions, dependencyWait } from '#plan/cluster/services/dependencies.ts';
+import { failedUpdateOf, recordedRevisions } from '#plan/cluster/services/requested-revision.ts';
 import { previousRevision } from '#plan/cluster/services/rollback-target.ts';
 import { hasEnded } from '#plan/cluster/jobs/run.ts';
 import type { EventKind } from '#plan/shared/event.ts';
@@ -159,7 +160,9 @@ export function releaseOf(why: Why, instance: ServiceInstance): string {
 /** How to replace a faulty revision; `rollout undo` only if there is a revision to return to. */
 export function replaceText({ tables }: Why, name: string): string {
   const service = tables.services.get(name)?.record;
-  const revisions = [...(tables.revisions.get(name)?.values() ?? [])].map(({ record }) => record);
+  const update = failedUpdateOf(tables.statuses.get(name)?.record);
+  if (update) return adviceOn(update.type, {}, update.details);
+  const revisions = recordedRevisions(tables, name);
   const previous =
     service?.run && serviceKindOf(service) === 'service' && previousRevision(service, revisions, tables.statuses.get(name)?.record);
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;

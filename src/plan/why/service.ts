@@ -2,6 +2,7 @@
 import { dependenciesOf, desiredOf, isGlobal, replicasOf, runOf, scheduleOf, serviceKindOf, updateOf } from '#model/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/generated.ts';
 import { parseKey } from '#model/keys.ts';
+import { failedUpdateOf } from '#plan/cluster/services/requested-revision.ts';
 import { isAbsent } from '#plan/cluster/nodes/node-health.ts';
 import { explain } from '#model/reasons.ts';
 import { editCommand } from '#model/reasons/commands.ts';
@@ -225,7 +226,7 @@ function blockStatus(why: Why, name: string, status: ServiceStatus): void {
     const what = slot === undefined ? `service ${name}` : `slot ${slot}`;
     blockWaiting(why, what, one, name);
   }
-  blockRollout(why, name, status);
+  if (!failedUpdateOf(status)) blockRollout(why, name, status);
   const lost = why.context.nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
   for (const { type, details, message, since, key } of status.conditions) {
     if (type === 'invalid_record' && key === why.context.key('service', name)) continue;

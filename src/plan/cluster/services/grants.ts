@@ -2,7 +2,6 @@
 // Guarantees: no instance with host access is placed without a grant that covers it, and one that loses its grant ends. An invalid grant
 // neither starts nor ends anything.
 import { drainOf } from '#model/defaults.ts';
-import { revisionOf } from '#model/digest.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Assignment, Grant, Service } from '#model/generated.ts';
 import { type Explained, explain, explainReason } from '#model/reasons.ts';
@@ -24,6 +23,7 @@ import { isTagged } from '#plan/shared/image.ts';
 import type { InstanceSpec } from './assignments.ts';
 import { drainAssignment, endInstance, mayEnd } from './ending.ts';
 import { partsOf } from './instances.ts';
+import { requestedIn } from './requested-revision.ts';
 import { imageOfRevision } from './revision-image.ts';
 import { secretWait } from './secrets.ts';
 import { clusterVolumesOf, type Reserved } from '#plan/access/reserved.ts';
@@ -50,7 +50,7 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   const { grants, revisions } = context.snapshot.tables;
   const [grant, tag] = [grants.get(service.name), service.run?.image];
   if (wait || !grant || requested.access.length === 0 || tag === undefined) return wait;
-  const revision = revisionOf(service) ?? '';
+  const revision = requestedIn(context.snapshot.tables, service);
   // The id of a revision is short: a deployer can find another spec with the same one.
   const isOther = (revisions.get(service.name)?.get(revision)?.record.spec.run.image ?? tag) !== tag;
   if (isOther) return grantWait(context, service.name, requested, () => ({ lacks: 'image', access: requested.access }));

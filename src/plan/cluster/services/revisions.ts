@@ -7,6 +7,7 @@ import { timestamp } from '#model/time.ts';
 import { specOf } from './assignments.ts';
 import { planAction, type PlanContext, remove, replace } from '#plan/cluster/context.ts';
 import type { ServiceParts } from './instances.ts';
+import { nextNumber } from './requested-revision.ts';
 import type { RevisionImage } from './revision-image.ts';
 import type { RolloutDecision } from './rollout.ts';
 
@@ -22,6 +23,8 @@ function updateRevision(
   const isSameResult = (wasFailed ?? false) === failed;
   if (!renumbered && isSameResult && run === rest.spec.run) return;
   const next: ServiceRevision = { ...rest, number, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  // The backup and the previous revision belong to its first rollout.
+  if (renumbered && rest.followed) next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
   const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
   const why = isSameResult ? 'a secret has another version' : result;
   planAction(context, 'revision_record', recorded.key, renumbered ? 'the service asks for it again' : why, [replace(recorded, next)]);
@@ -35,12 +38,14 @@ export interface Recording {
   entry: Entry<Service>;
   parts: ServiceParts;
   decision: RolloutDecision;
+  /** The revision of its spec. */
+  base: string;
   image: RevisionImage | undefined;
 }
 
 /** Records the revision of the service and whether it failed, and deletes the oldest ones. */
 export function recordRevisions(recording: Recording): void {
-  const { context, decision, entry, image, parts } = recording;
+  const { base, context, decision, entry, image, parts } = recording;
   const { revision, rollout } = decision;
   const service = entry.record;
   const known = context.snapshot.tables.revisions.get(service.name);
@@ -49,12 +54,13 @@ export function recordRevisions(recording: Recording): void {
   const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
   const spec = specOf(entry.record);
   const others = [...(known?.values() ?? [])].filter((other) => other !== recorded);
-  const highest = Math.max(0, ...others.map(({ record }) => record.number ?? 0));
-  const numbered = recorded?.record.number !== undefined && recorded.record.number > highest;
-  const number = numbered ? (recorded.record.number ?? 0) : highest + 1;
+  const next = nextNumber(service, others.map(({ record }) => record));
+  const number = Math.max(recorded?.record.number ?? 0, next);
   if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
     const created_at = timestamp(context.snapshot.nowMs);
     const record: ServiceRevision = { service: service.name, revision, number, created_at, ...image, spec };
+    // Its record was deleted by hand.
+    if (revision !== base) record.followed = { base, has_data: true };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
   } else if (recorded) updateRevision(context, recorded, { failed, number, service });
   const isUsed = (of: string): boolean =>

@@ -1,6 +1,6 @@
 // The revision to which `rollout undo` returns.
-import { revisionOf } from '#model/digest.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
+import { requestedRevision } from './requested-revision.ts';
 
 /** The previous revision of an incomplete rollout, else the newest other revision that did not fail. `revisions`: newest first. */
 export function previousRevision(
@@ -8,7 +8,7 @@ export function previousRevision(
   revisions: readonly ServiceRevision[],
   status: ServiceStatus | undefined,
 ): ServiceRevision | undefined {
-  const current = revisionOf(service);
+  const current = requestedRevision(service, revisions, status);
   const others = revisions.filter(({ revision }) => revision !== current);
   const from = status?.rollout?.state === 'complete' ? undefined : status?.rollout?.from_revision;
   return others.find(({ revision }) => revision === from) ?? others.find(({ failed }) => !failed);

@@ -3,6 +3,7 @@
 // replicas. Its deadline always applies, except during a pause. A revision that missed the deadline gets no new instances while the
 // previous one is known; with auto_rollback, the previous one is restored. A paused rollout replaces nothing, and missing instances run the
 // previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
+// A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
 import { updateOf } from '#model/defaults.ts';
 import type { Entry } from '#model/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/generated.ts';
@@ -32,6 +33,8 @@ export interface RolloutInput {
   service: Entry<Service>;
   replicas: number;
   revision: string;
+  /** `update.follow` has added the revision. */
+  isFollowed?: boolean;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
   /** The revision waits for a registry login, which pauses its rollout. */
@@ -61,11 +64,22 @@ export function decideRollout(input: RolloutInput): RolloutDecision {
     unreadable,
     isOutdated: (of, isReady) => {
       if (of === target.revision || unreadable !== undefined) return false;
+      if (hasChangedData(input) && (rollout.state === 'paused' || rollout.state === 'failed')) return false;
       // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
       return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
     },
     deadlineMs: rollout.state === 'progressing' ? timeOf(rollout.deadline) : undefined,
   };
+}
+
+function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['followed'] {
+  return revisions?.get(revision)?.record.followed;
+}
+
+/** Whether the image of an update that no person has chosen may have changed data. Without its record, that is unknown. */
+function hasChangedData(input: RolloutInput): boolean {
+  const followed = followedOf(input);
+  return followed ? followed.has_data === true : input.isFollowed === true;
 }
 
 // ---------------------------------------------------------------- request of the operator
@@ -78,9 +92,10 @@ function afterRequest(input: RolloutInput): RolloutState {
   const { from_revision: previous, state } = recorded;
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
-  if (recorded.revision !== revision) return beginRollout(input, isProven ? recorded.revision : previous);
+  const fallback = input.revisions?.get(recorded.revision)?.record.followed?.has_data ? undefined : previous;
+  if (recorded.revision !== revision) return beginRollout(input, isProven ? recorded.revision : fallback);
   if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
-  const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0);
+  const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0) && followedOf(input)?.from === undefined;
   if (state === 'failed' || state === 'rolled_back') return isEdited ? beginRollout(input, previous) : recorded;
   const isPaused = canPause(input, previous);
   if (state === 'progressing' && isPaused) {
@@ -114,8 +129,10 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   const { from_revision: previous, state } = rollout;
   if (isComplete && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
-  const { auto_rollback: mayRollBack, deadline_s: deadlineS } = updateOf(service.record);
+  const { auto_rollback: isAsked, deadline_s: deadlineS } = updateOf(service.record);
+  const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
+  if (hasChangedData(input)) return { ...rollout, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
     const message = `${late}; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
@@ -140,7 +157,7 @@ function completed(rollout: RolloutState, hasReplicas: boolean): RolloutState {
 function targetOf(input: RolloutInput, { from_revision: previous, state }: RolloutState): Pick<RolloutDecision, 'target' | 'unreadable'> {
   const { imageDigest, revision, revisions } = input;
   const service = input.service.record;
-  const isStopped = state === 'failed' || state === 'rolled_back' || state === 'paused';
+  const isStopped = (state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input);
   const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
   if (recorded) {
     const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: recorded.image_digest };

@@ -15,6 +15,7 @@ import { globalSlots } from './global.ts';
 import { dependencyWait } from '#plan/cluster/services/dependencies.ts';
 import { startWait } from '#plan/cluster/services/grants.ts';
 import { exists, type InstanceView, partsOf, type ServiceParts } from '#plan/cluster/services/instances.ts';
+import { requestedIn } from '#plan/cluster/services/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/cluster/services/revision-image.ts';
 import { decideRollout, type RolloutDecision } from '#plan/cluster/services/rollout.ts';
 
@@ -29,6 +30,8 @@ export interface ManagedService {
   /** Instances that an operator wrote by hand; `parts` contains their adopted records. */
   adoptions: readonly Adoption[];
   decision: RolloutDecision;
+  /** The revision of its spec. With `update.follow`, it may request a later one. */
+  base: string;
   /** What the requested revision runs; undefined until the registry has answered. */
   image: RevisionImage | undefined;
   /** Why there is no image, if a person must act. */
@@ -65,13 +68,15 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
   const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
   const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const { tables, nowMs } = context.snapshot;
-  const revision = revisionOfEntry(entry);
+  const base = revisionOfEntry(entry);
+  const revision = requestedIn(tables, service, base);
   const image = imageOfRevision(context, service, revision, found.instances);
   const login = image ? undefined : loginWait(context, service, revision);
   const decision = decideRollout({
     service: entry,
     replicas,
     revision,
+    isFollowed: revision !== base,
     imageDigest: image?.image_digest,
     needsLogin: login !== undefined,
     status: tables.statuses.get(service.name),
@@ -92,6 +97,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>): Man
     running,
     adoptions,
     decision,
+    base,
     image,
     login,
     replicas,

@@ -3,6 +3,7 @@
 import { explain } from '#model/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/cluster/status.ts';
 import { secretWait } from '#plan/cluster/services/secrets.ts';
+import { planFollow } from './follow.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** The status of the service. Also adds what blocks it, and its timers, to the plan. */
@@ -19,8 +20,11 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
   for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
   reportTimers(managed);
   const images = imagesOf(managed);
+  const { conditions, follow } = planFollow(managed);
   return {
     revision,
+    ...(revision !== managed.base && { baseRevision: managed.base }),
+    follow,
     desired: replicas,
     ready: ready.length - completed,
     completed,
@@ -30,7 +34,7 @@ export function reportOf(managed: ManagedService, blocked: BlockedSlot[]): Servi
       context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record.image_digest ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
     blocked: all,
-    conditions: images.size > 1 ? [differentImages([...images.values()])] : [],
+    conditions: [...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
   };
 }
 

@@ -4146,6 +4146,27 @@ export interface ServiceRevision {
    */
   failed?: boolean;
   /**
+   * `update.follow` has added the revision, because its tag had moved.
+   */
+  followed?: {
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    base: string;
+    /**
+     * The service has data, so the controller never returns to an older image by itself.
+     */
+    has_data?: boolean;
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    from?: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    backup_at?: string;
+  };
+  /**
    * The fields that the revision's digest covers.
    */
   spec: {
@@ -4240,6 +4261,10 @@ export interface ServiceStatus {
    */
   revision?: string;
   /**
+   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   */
+  base_revision?: string;
+  /**
    * Desired number of instances.
    */
   desired: number;
@@ -4322,6 +4347,28 @@ export interface ServiceStatus {
    * RFC 3339 date and time with zone.
    */
   next_run_at?: string;
+  /**
+   * The state of `update.follow`.
+   */
+  follow?: {
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    next_check_at: string;
+    /**
+     * Why the last check led to no update.
+     */
+    skipped?: {
+      /**
+       * What failed.
+       */
+      problem: string;
+      /**
+       * What the operator can do.
+       */
+      advice: string;
+    };
+  };
   /**
    * The host names of its routes that belong to its stack. No other stack gets them.
    */
@@ -4415,6 +4462,19 @@ export interface Service {
      */
     previous_revision: string;
   };
+  /**
+   * Written by `rollout undo`, if revisions of this spec differ only in the image that `update.follow` has found.
+   */
+  returned_to?: {
+    /**
+     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     */
+    revision: string;
+    /**
+     * Revisions with a higher number replace it.
+     */
+    after_number: number;
+  };
   run?: Run;
   resources?: Resources;
   /**
@@ -4475,6 +4535,19 @@ export interface Service {
      * Pauses the rollout: no instance gets another revision until it is resumed; missing instances start with the running revision.
      */
     paused?: boolean;
+    /**
+     * Rolls out the image of the tag if it has moved. A service with data gets a backup first; one without returns to the previous revision if the update fails.
+     */
+    follow?: {
+      /**
+       * When the controller asks the registry; as `schedule.cron` of a job.
+       */
+      schedule: string;
+      /**
+       * IANA name of the time zone of the schedule.
+       */
+      time_zone?: string;
+    };
   };
   /**
    * Seconds that a draining instance may keep its connections.

@@ -36,7 +36,15 @@ const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 
 
 const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 /** They can last for days, and must not hide a failure of the service's instances. */
-const lasting: ReadonlySet<string> = new Set<ReasonCode>(['rollout_failed', 'rollout_rolled_back', 'update_failed', 'update_returned', 'update_skipped', 'call_denied', 'invalid_record']);
+const lasting: ReadonlySet<string> = new Set<ReasonCode>([
+  'rollout_failed',
+  'rollout_rolled_back',
+  'update_failed',
+  'update_returned',
+  'update_skipped',
+  'call_denied',
+  'invalid_record',
+]);
 
 /** Problems with one key are one incident: an app that crashes has another reason at each step. */
 function keyOf({ reason, subject }: ClusterProblem): string {

@@ -14,7 +14,12 @@ function clusterWith(nodes: Record<string, Pool[]>): ModelCluster {
   return cluster;
 }
 
-function put(cluster: ModelCluster, name: string, disk: Disks[string] & { source?: string; per_slot?: true }, more: Partial<Service> = {}): void {
+function put(
+  cluster: ModelCluster,
+  name: string,
+  disk: Disks[string] & { source?: string; per_slot?: true },
+  more: Partial<Service> = {},
+): void {
   cluster.put('service', serviceOf(name, { run: { image: 'app:1', volumes: [{ source: name, target: '/data', ...disk }] }, ...more }));
 }
 

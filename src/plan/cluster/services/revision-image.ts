@@ -62,7 +62,11 @@ export function loginWait(context: PlanContext, service: Service, revision: stri
 }
 
 /** Another login gives another key, so the controller asks again. */
-export function questionOf(context: PlanContext, { name, run, stack }: Service, revision: string): { key: string; question: ImageQuestion } {
+export function questionOf(
+  context: PlanContext,
+  { name, run, stack }: Service,
+  revision: string,
+): { key: string; question: ImageQuestion } {
   const image = run?.image ?? '';
   const { secrets } = context.snapshot.tables;
   const login = chooseLogin(registryHostOf(image), stack, (id) => secrets.get(secretKey(id))?.record.versions[0]?.version);

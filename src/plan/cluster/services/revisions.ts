@@ -54,7 +54,10 @@ export function recordRevisions(recording: Recording): void {
   const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
   const spec = specOf(entry.record);
   const others = [...(known?.values() ?? [])].filter((other) => other !== recorded);
-  const next = nextNumber(service, others.map(({ record }) => record));
+  const next = nextNumber(
+    service,
+    others.map(({ record }) => record),
+  );
   const number = Math.max(recorded?.record.number ?? 0, next);
   if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
     const created_at = timestamp(context.snapshot.nowMs);

@@ -21,7 +21,8 @@ class Scene extends ModelCluster {
     super();
     this.addNode('a');
     this.registry = () => (this.tag === 'down' ? { problem: 'timed out' } : { digest: `app@${this.tag}` });
-    this.becomesReady = ({ instance_id: id }) => !this.assignments('web').some((one) => one.instance_id === id && one.image_digest?.includes('bad'));
+    this.becomesReady = ({ instance_id: id }) =>
+      !this.assignments('web').some((one) => one.instance_id === id && one.image_digest?.includes('bad'));
     this.service = serviceOf('web', { ...more, update: { deadline_s: 60, follow: { schedule: `${hourS}` }, ...more.update } });
     prepare?.(this);
     this.edit({});

@@ -32,13 +32,21 @@ export function planFollow(managed: ManagedService): Pick<ServiceReport, 'condit
   const nextMs = schedules.nextRun({ cron, time_zone }, nowMs);
   if (nextMs === undefined) {
     const problem = schedules.problem({ cron, time_zone })?.message ?? 'has no next time';
-    return { conditions: [...conditions, conditionOf(explain('update_skipped', { problem: `update.follow ${problem}`, advice: 'correct its schedule or time_zone' }))] };
+    return {
+      conditions: [
+        ...conditions,
+        conditionOf(explain('update_skipped', { problem: `update.follow ${problem}`, advice: 'correct its schedule or time_zone' })),
+      ],
+    };
   }
   const before = tables.statuses.get(service.name)?.record.follow;
   const isDue = before !== undefined && (parseTimestamp(before.next_check_at) ?? 0) <= nowMs;
   const outcome = isDue ? check(managed, before.next_check_at) : before?.skipped;
   const skipped = outcome === 'waits' ? before?.skipped : outcome === 'done' ? undefined : outcome;
-  const follow: Follow = { next_check_at: before && outcome === 'waits' ? before.next_check_at : timestamp(nextMs), ...(skipped && { skipped }) };
+  const follow: Follow = {
+    next_check_at: before && outcome === 'waits' ? before.next_check_at : timestamp(nextMs),
+    ...(skipped && { skipped }),
+  };
   if (outcome !== 'waits') context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt: nextMs });
   return { follow, conditions: [...conditions, ...(skipped ? [conditionOf(explain('update_skipped', skipped))] : [])] };
 }
@@ -96,7 +104,10 @@ function updateTo(managed: ManagedService, digest: string, revision: string): Ou
     if (backupAt === undefined) return waits(managed);
     const { problem } = results.find(({ snapshot }) => snapshot === undefined) ?? {};
     if (results.length === 0 || results.some(({ snapshot }) => snapshot === undefined))
-      return skip(`the backup before the update to ${digest} failed: ${problem}`, `fix that, and test it: photoncloud-ctl backup run ${name}`);
+      return skip(
+        `the backup before the update to ${digest} failed: ${problem}`,
+        `fix that, and test it: photoncloud-ctl backup run ${name}`,
+      );
     if (nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
   }
   const record: ServiceRevision = {
